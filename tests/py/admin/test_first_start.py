@@ -16,6 +16,7 @@ import pytest
 from kvcluster import Client, Node, admin
 from kvcluster.admin.migration import first_start
 from kvcluster.admin.migration.first_start import LoadFailed, load_redis_files
+from kvcluster.admin.migration.redis_files import LINK_NAME
 from kvcluster.testing.cluster_view import wait_until
 from tests.py.support.redis_files import EMPTY_RDB, MODULE_RDB, resp
 
@@ -117,6 +118,16 @@ def test_the_choice_between_dump_and_aof_is_logged(
     assert message.format(tmp_path) in load(tmp_path, appendonly=appendonly)
     assert loaded_source(tmp_path) == source
     assert names(tmp_path / "imported") == ["appendonlydir", "dump.rdb"]
+
+
+def test_a_loaded_dump_is_kept_even_if_the_new_one_equals_it(tmp_path: Path) -> None:
+    write_dump(tmp_path)
+    load(tmp_path, appendonly=True)
+    (tmp_path / "node").rename(tmp_path / "away")
+    link = tmp_path / "appendonlydir" / LINK_NAME
+    load(tmp_path, appendonly=True)
+    assert link.samefile(tmp_path / "dump.rdb")
+    assert (tmp_path / "imported-2/dump.rdb").read_bytes() == link.read_bytes()
 
 
 def test_a_stale_dump_is_not_preferred(tmp_path: Path) -> None:

@@ -12,7 +12,7 @@ import os
 import shutil
 import time
 from collections.abc import Callable, Iterable, Iterator
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager, nullcontext, suppress
 from pathlib import Path
 from typing import Literal, TypeAlias
 
@@ -95,19 +95,19 @@ def complete(files: RedisFiles, log: Log, *, appendonly: bool | None, dumps: boo
     if not (files.data_dir / RECORD).exists():
         return files.foreign()
     record = json.loads((files.data_dir / RECORD).read_text())
-    target, stale = files.directory / record["target"], files.foreign()
-    if changed := [
-        path
-        for path in stale
-        if not versions_of(files.directory, files.foreign_files(path)).items()
-        <= record["files"].items()
-    ]:
+    target = files.directory / record["target"]
+
+    def is_stale(paths: list[Path]) -> bool:
+        return bool(versions_of(files.directory, paths).items() <= record["files"].items())
+
+    if changed := [path for path in files.foreign() if not is_stale(files.foreign_files(path))]:
         return changed
-    if dumps and files.dump and record.get("needs_dump"):
-        with _new_dump(files.dump, files.data_dir) as new_dump:
-            is_complete = _replace(files, stale, target, new_dump, log, appendonly=appendonly)
-    else:
-        is_complete = _replace(files, stale, target, None, log, appendonly=appendonly)
+    old = {file for path in files.foreign() for file in files.foreign_files(path)}
+    if files.dump and files.dump.is_file() and is_stale([files.dump]):
+        old.add(files.dump)  # It may equal the new dump of an interrupted attempt.
+    dump = files.dump if dumps and record.get("needs_dump") else None
+    with _new_dump(dump, files.data_dir) if dump else nullcontext() as new_dump:
+        is_complete = _replace(files, sorted(old), target, new_dump, log, appendonly=appendonly)
     if not is_complete:
         write_record(files.data_dir, target, record["files"], needs_dump=False)
         return []
@@ -152,7 +152,7 @@ def _new_dump(dump: Path, data_dir: Path) -> Iterator[Path]:
 
 def _replace(
     files: RedisFiles,
-    stale: list[Path],
+    old: list[Path],
     target: Path,
     new_dump: Path | None,
     log: Log,
@@ -160,8 +160,7 @@ def _replace(
     appendonly: bool | None,
 ) -> bool:
     """Returns false if a stale file had to stay."""
-    old = [file for path in stale for file in files.foreign_files(path)]
-    had_aof = any(path != files.dump for path in stale)
+    had_aof = any(file != files.dump for file in old)
     try:
         for file in old:
             _keep(file, target / file.relative_to(files.directory))
@@ -171,7 +170,7 @@ def _replace(
             if files.single_aof in old:
                 replace_file(files.single_aof, SINGLE_AOF)
         for file in old:
-            if file != files.dump and not files.is_own(file):
+            if file == files.link or (file != files.dump and not files.is_own(file)):
                 file.unlink()
                 sync(file.parent)
         with suppress(OSError):  # It stays if it has the manifest.
