@@ -8,6 +8,7 @@ from tests.campaigns.deployment.artifacts import argument_parser, find_artifact
 from tests.campaigns.deployment.docker import private_docker
 from tests.campaigns.deployment.guide import Guide
 from tests.campaigns.deployment.old_artifacts import old_image
+from tests.campaigns.deployment.redis_image.listeners import LISTENERS
 from tests.campaigns.deployment.redis_image.mistakes import MISTAKES
 from tests.campaigns.deployment.redis_image.procedures import PROCEDURES
 from tests.campaigns.deployment.redis_image.project import EXAMPLE, Project
@@ -37,7 +38,8 @@ def starts(app: Project) -> None:
 
 
 SCENARIOS = {
-    scenario.__name__: scenario for scenario in (starts, *PROCEDURES, *UPGRADES, *MISTAKES)
+    scenario.__name__: scenario
+    for scenario in (starts, *LISTENERS, *PROCEDURES, *UPGRADES, *MISTAKES)
 }
 
 

@@ -1,62 +1,81 @@
 """Departs from the guide in likely ways. No node may then serve empty or stale data."""
 
+import re
+
 from tests.campaigns.deployment.redis_image.procedures import (
     BACK_UP,
+    COPY_DUMP,
     FIRST_NODE,
     GO_BACK,
-    GROW,
     RESTORE,
     SWAP,
-    grow,
-    restart_redis,
-    restore,
+    revert,
     start_node,
+    start_three,
     swap,
 )
-from tests.campaigns.deployment.redis_image.project import CLI, ONE_NODE, THREE_NODES, Project
+from tests.campaigns.deployment.redis_image.project import CLI, ONE_NODE, Project
+from tests.campaigns.deployment.redis_image.starts import REDIS_IMAGE
 
 
-def _expect_refusal(app: Project, advice: str) -> None:
-    """Starts the project. The first node must log `advice`, and no node may serve."""
-    app.shell("docker compose up --detach")
-    app.shell.wait_for(f"docker compose logs redis | grep -F '{advice}'")
-    state = "docker inspect --format '{{.State.Health.Status}}'"
-    for node in app.shell("docker compose ps --all --quiet").split():
-        app.shell.wait_for(f"{state} {node} | grep -x unhealthy")
-        assert not app.shell.succeeds(f"docker exec {node} redis-cli -e llen writes")
+def _expect_refusal(app: Project, reason: str) -> str:
+    """Starts the first service, which must log `reason` and serve nothing. Returns its log."""
+    app.shell("docker compose up --detach redis")
+    app.shell.wait_for(f"docker logs {FIRST_NODE} 2>&1 | grep -F '{reason}'")
+    assert not app.shell.succeeds(f"{CLI} llen writes")
+    return app.shell(f"docker logs {FIRST_NODE} 2>&1")
 
 
-def three_nodes_first(app: Project) -> None:
-    app.start_redis()
-    app.follow(SWAP, 2)
-    app.follow(GROW, 1)
-    app.use(THREE_NODES)
-    _expect_refusal(app, "without KVSTORE_JOIN")
-    start_node(app)
-    grow(app)
-    app.compare(servers=3)
+def _expect_exit(app: Project, reason: str) -> str:
+    log = _expect_refusal(app, reason)
+    app.shell.wait_for(f"docker inspect --format '{{{{.RestartCount}}}}' {FIRST_NODE} | grep -vx 0")
+    app.shell("docker compose stop redis")
+    return log
 
 
-def three_nodes_first_on_new_volumes(app: Project) -> None:
-    app.follow(GROW, 1)
-    app.use(THREE_NODES)
-    _expect_refusal(app, "without KVSTORE_JOIN")
+def _expect_redis_to_exit(app: Project) -> None:
+    app.use(ONE_NODE, REDIS_IMAGE)
+    _expect_exit(app, "written-when-kvcluster-stops.rdb")
+
+
+def _follow_advice(app: Project) -> None:
+    """The node must exit and name one command, after which it has the data of Redis's files."""
     app.use(ONE_NODE)
-    app.follow(SWAP, 4, 5)
-    app.shell(f"{CLI} set key value")
-    grow(app)
-    assert app.shell("docker compose exec redis-3 redis-cli get key") == "value"
+    log = _expect_exit(app, "its own data")
+    [command] = set(re.findall(r"kvcluster restore \S+ --replace --data-dir [\w/]+", log))
+    app.shell(f"docker compose run --rm redis {command}")
+    start_node(app)
+
+
+def reverted_after_kill(app: Project) -> None:
+    app.start_redis()
+    swap(app)
+    app.write()
+    app.shell(f"docker kill {FIRST_NODE}")
+    _expect_redis_to_exit(app)
+    start_node(app)
+    revert(app)
+
+
+def reverted_after_kill_without_appendonly(app: Project) -> None:
+    """Redis has the last dump, which the node wrote after its first load."""
+    app.start_redis(appendonly="no")
+    swap(app, appendonly="no")
+    app.write_to_discard()
+    app.shell(f"docker kill {FIRST_NODE}")
+    revert(app, appendonly="no")
 
 
 def going_back_with_two_nodes_running(app: Project) -> None:
     """The two nodes cannot know, so the command that starts Redis must remove them."""
     app.start_redis()
     swap(app)
-    grow(app)
+    start_three(app)
     app.write()
     app.follow(GO_BACK, 1)
+    _expect_redis_to_exit(app)
     assert len(app.servers()) == 2
-    restart_redis(app)
+    revert(app, appendonly="no")
 
 
 def swap_repeated(app: Project) -> None:
@@ -64,15 +83,24 @@ def swap_repeated(app: Project) -> None:
     swap(app)
     app.write()
     swap(app)  # The steps do no harm to a running node.
-    app.follow(GO_BACK, 1)
-    restart_redis(app)
+    revert(app)
     app.write()  # The node's files, which are still there, lack this write.
     app.follow(SWAP, 2)
-    app.use(ONE_NODE)
-    _expect_refusal(app, "its own data")
-    restart_redis(app)
-    app.follow(GO_BACK, 5)
+    _follow_advice(app)
+    app.write()
+    revert(app)
+
+
+def dump_copied_back(app: Project) -> None:
+    app.start_redis()
     swap(app)
+    copy, stop = f"docker cp saved.rdb {FIRST_NODE}:/data/dump.rdb", "docker compose stop"
+    for steps in (f"{stop}; {copy}", f"{copy}; {stop}"):
+        app.write()
+        app.shell(COPY_DUMP)
+        app.write_to_discard()
+        app.shell(f"{CLI} save; {steps}; docker compose rm --force")
+        _follow_advice(app)
 
 
 def restore_onto_used_volume(app: Project) -> None:
@@ -80,38 +108,36 @@ def restore_onto_used_volume(app: Project) -> None:
     app.start_redis()
     swap(app)
     app.follow(BACK_UP, 0)
-    app.follow(BACK_UP, 0, variant=1)
     app.write()
 
-    # A restore in place and a restore of an incomplete backup fail, and keep the data.
-    app.follow(RESTORE, 1)
-    in_place = "kvcluster restore - --data-dir kvcluster <saved.kvbackup"
-    assert "not empty" in shell(f"! docker compose run --rm -T redis {in_place} 2>&1")
+    # A restore fails and keeps the data while the node runs, without --replace, and from an
+    # incomplete backup.
+    failing = "! docker compose run --rm -T redis kvcluster restore - <saved.kvbackup 2>&1"
+    assert "in use" in shell(f"{failing} --replace")
+    shell("docker compose stop")
+    assert "not empty" in shell(f"{failing} --data-dir kvcluster")
     shell("truncate --size=-100 saved.kvbackup")
-    assert not shell.succeeds(app.guide.block(RESTORE, 2))
+    assert not shell.succeeds(app.guide.block(RESTORE, 1))
     app.follow(RESTORE, 3)
     app.compare(servers=1)
 
-    # Redis's way to restore must not appear to work.
+    # The restored node must neither join the old ones nor serve next to them.
     app.follow(BACK_UP, 0)
-    shell(f"{CLI} save; docker compose stop; docker cp saved.rdb {FIRST_NODE}:/data/dump.rdb")
-    _expect_refusal(app, "its own data")
-    restore(app)
-
-    # With the file for three nodes, the restored node must not serve next to the old ones.
-    grow(app)
+    start_three(app)
     app.write_to_discard()
-    app.follow(RESTORE, 1, 2)
-    assert not shell.succeeds(app.guide.block(RESTORE, 3))
-    app.use(ONE_NODE)
-    app.follow(RESTORE, 3)
-    app.compare(servers=1)
+    app.follow(RESTORE, 1)
+    shell("docker compose up --detach")
+    _expect_refusal(app, "data of another cluster")
+    assert not shell.succeeds(f"docker exec {FIRST_NODE} healthcheck.sh")
+    app.follow(RESTORE, 2, 3)
+    app.compare(servers=3)
 
 
 MISTAKES = (
-    three_nodes_first,
-    three_nodes_first_on_new_volumes,
+    reverted_after_kill,
+    reverted_after_kill_without_appendonly,
     going_back_with_two_nodes_running,
     swap_repeated,
+    dump_copied_back,
     restore_onto_used_volume,
 )

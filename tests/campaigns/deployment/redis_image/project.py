@@ -8,6 +8,7 @@ from tests.campaigns.harness import ROOT
 
 EXAMPLE = ROOT / "deploy/docker/redis"
 ONE_NODE, THREE_NODES = "compose.yaml", "three-nodes.yaml"
+SERVICES = ("redis", "redis-2", "redis-3")
 PASSWORD = "correct-horse"
 IN_NETWORK = "docker run --network app_default --no-healthcheck"
 CLI = "docker compose exec -T redis redis-cli -e"
@@ -29,9 +30,9 @@ class Project:
         self._writes = 0
         shell(f"echo REDIS_PASSWORD={PASSWORD} >.env")
 
-    def follow(self, section: str, *steps: int, variant: int = 0) -> str:
+    def follow(self, section: str, *steps: int) -> str:
         """Runs steps of the guide, and returns their output."""
-        return "\n".join(self.shell(self.guide.block(section, step, variant)) for step in steps)
+        return "\n".join(self.shell(self.guide.block(section, step)) for step in steps)
 
     def use(self, file: str, image: str = IMAGE, appendonly: str = "yes") -> None:
         """Makes one of the example's files the project's compose.yaml."""

@@ -2,11 +2,19 @@
 
 from tests.campaigns.deployment.artifacts import IMAGE
 from tests.campaigns.deployment.old_artifacts import NEW_LEVEL, OLD_IMAGE
-from tests.campaigns.deployment.redis_image.procedures import GROW, SWAP, restore, running_jobs
+from tests.campaigns.deployment.redis_image.procedures import (
+    BACK_UP,
+    RUN_THREE,
+    SWAP,
+    restore,
+    revert,
+    running_jobs,
+)
 from tests.campaigns.deployment.redis_image.project import (
     CLI,
     EXAMPLE,
     ONE_NODE,
+    SERVICES,
     THREE_NODES,
     Project,
 )
@@ -30,10 +38,12 @@ def swap_to_old(app: Project) -> None:
     start_old(app, ONE_NODE)
 
 
-def upgrade(app: Project, *steps: int) -> None:
-    app.follow(UPGRADE, 1)
+def upgrade(app: Project, *services: str) -> None:
+    app.follow(BACK_UP, 0)
     app.shell(f"sed -i 's|{OLD_IMAGE}|{IMAGE}|' compose.yaml")
-    print(app.follow(UPGRADE, *steps))
+    for service in services:
+        print(app.shell(app.guide.block(UPGRADE, 2).replace("redis", service)))
+    print(app.follow(UPGRADE, 3, 3))  # The last step can be repeated.
     assert app.shell("docker compose exec redis kvcluster upgrade status") == NEW_LEVEL
 
 
@@ -41,21 +51,27 @@ def upgrade_one_node(app: Project) -> None:
     swap_to_old(app)
     app.shell(f"{CLI} save")
     app.compare(servers=1)
-    upgrade(app, 2, 4, 4)  # The last step can be repeated.
+    upgrade(app, "redis")
     app.compare(servers=1)
+    revert(app)
+    app.use(ONE_NODE)
     app.write_to_discard()
     restore(app)  # The old release wrote this backup.
 
 
 def upgrade_three_nodes(app: Project) -> None:
     swap_to_old(app)
-    app.follow(GROW, 1)
+    app.follow(RUN_THREE, 2)
     start_old(app, THREE_NODES)
     app.shell.wait_for(f"{CLI} kv.member list | grep -cw voter | grep -x 3")
     app.compare(servers=3)
     with running_jobs(app):
-        upgrade(app, 2, 3, 4)
+        upgrade(app, *SERVICES)
     app.write()
+    app.compare(servers=3)
+
+    app.use(THREE_NODES)  # The members accept the settings of this release's file.
+    app.follow(RUN_THREE, 3)
     app.compare(servers=3)
 
 
