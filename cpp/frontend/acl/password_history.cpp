@@ -39,13 +39,13 @@ Instant PasswordHistory::next_poll() const {
 }
 
 void PasswordHistory::poll(Instant now) {
-  using Mode = replica::RequestBatch::Mode;
   if (now < next_poll()) return;
   if (step_ == Step::kIdle) {
     // This node may not have applied the entry that added the password.
     removing_ = access_.retired();
     kv::encode_applied_index(batch_.begin());
-    batch_.commit(kRequestId, 0, Mode::kRead, Index{}, /*has_short_reply=*/true);
+    batch_.commit(kRequestId, 0, replica::RequestBatch::Mode::kRead, Index{},
+                  /*has_short_reply=*/true);
     step_ = Step::kCatchingUp;
     return;
   }
@@ -56,7 +56,8 @@ void PasswordHistory::poll(Instant now) {
   }
   if (rules.empty()) return finish_removal();
   kv::encode_acl_setuser(kv::kDefaultUser, rules, batch_.begin());
-  batch_.commit(kRequestId, 0, Mode::kWrite, Index{}, /*has_short_reply=*/true);
+  batch_.commit(kRequestId, 0, replica::RequestBatch::Mode::kWrite, Index{},
+                /*has_short_reply=*/true);
   step_ = Step::kRemoving;
 }
 
