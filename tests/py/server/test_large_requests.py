@@ -47,6 +47,7 @@ def test_max_size_request_replicates_without_election(start_cluster: StartCluste
     assert cluster.status(cluster.wait_for_leader()).term == term, cluster.log(leader).read_text()
 
 
+@pytest.mark.usefixtures("data_in_memory")
 def test_max_size_request_survives_restart_and_snapshot(start_cluster: StartCluster) -> None:
     options = {
         "max-request-bytes": 128 * MIB,
