@@ -16,6 +16,7 @@ from kvcluster.admin.backup import BackupWriter
 from kvcluster.admin.encryption import encrypting
 from kvcluster.admin.member_probe import Finding, MemberProbe, Presence
 from kvcluster.admin.migration.redis_files import OWN_DUMPS, replace_file
+from kvcluster.admin.password_history import copy_password_history
 from kvcluster.admin.safe_path import check_no_links
 from kvcluster.admin.storage import Location, writing
 from kvcluster.client.directory import Address, parse_address
@@ -232,6 +233,7 @@ def recover(
         lists = [each.path / OWN_DUMPS for each in directories]
         if dumps := b"".join(file.read_bytes() for file in lists if file.exists()):
             replace_file(Path(data_dir, OWN_DUMPS), dumps)
+        copy_password_history((each.path for each in directories), Path(data_dir))
         restore.finish()
 
 

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from kvcluster.cli.polling import poll
-from tests.py.support.machine import Machine, stop
+from tests.py.support.machine import COMMAND, Machine, stop
 from tests.py.support.processes import HANG_SECONDS
 
 NODES = (1, 2, 3)
@@ -59,6 +59,24 @@ def test_single_node_follows_its_setting(machine: Machine, level: str) -> None:
     stop(node)
     machine.start()
     assert any(machine.cli("set k v") == "OK" for _ in poll(HANG_SECONDS))
+
+
+@pytest.mark.parametrize("command", ["restore old --replace", "recover old --yes"])
+def test_password_that_changes_with_a_restore_is_retired(machine: Machine, command: str) -> None:
+    node = machine.start("--bind 127.0.0.1 --requirepass old")
+    assert machine.cli("-a old acl setuser default >old") == "OK"
+    assert machine.cli("-a old set k v") == "OK"
+    stop(node)
+    if command.startswith("recover"):
+        (machine.directory / "kvcluster").rename(machine.directory / "old")
+    else:
+        assert "1 key" in machine.run(*COMMAND[:-1], "backup", "./old", "--data-dir", "kvcluster")
+    rebuild = machine.spawn([*COMMAND[:-1], *command.split(), "--data-dir", "kvcluster"])
+    assert rebuild.wait(HANG_SECONDS) == 0, machine.log()
+    machine.start("--requirepass new")
+    assert machine.cli("auth old").startswith("WRONGPASS")
+    machine.await_log(REMOVED)
+    assert machine.cli("-a new get k") == "v"
 
 
 def test_rotation_of_three_nodes_locks_nobody_out(machine: Machine) -> None:

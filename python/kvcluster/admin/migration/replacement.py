@@ -21,6 +21,7 @@ from kvcluster.admin.migration.redis_files import (
     sync,
 )
 from kvcluster.admin.migration.snapshot import Progress
+from kvcluster.admin.password_history import copy_password_history
 from kvcluster.native.backup import READ_BYTES, BackupInfo, restore
 
 # An RDB file, or a command or annotation of an append-only file.
@@ -48,6 +49,7 @@ def replacing(data_dir: Path, aside: Path) -> Iterator[Path]:
         scratch.mkdir(0o700)
         new = scratch / "new"
         yield new
+        copy_password_history([data_dir], new)
         aside.mkdir(0o700, exist_ok=True)
         if data_dir.name == DATA_DIRECTORY:
             _mark_redis_files_stale(directory, new, aside)
