@@ -11,7 +11,7 @@ from redis.backoff import NoBackoff
 from redis.retry import Retry
 
 from kvcluster.client.attempts import handshake
-from kvcluster.client.directory import Address, parse_address
+from kvcluster.client.directory import Address, is_unix_socket, parse_address
 from kvcluster.client.replies import NodeStatus, node_status, text
 from kvcluster.errors import KvError
 
@@ -104,6 +104,8 @@ def _classify(cluster: str, status: NodeStatus) -> Finding:
 
 def _speaks_resp(address: Address) -> bool:
     """An open port may be a proxy without a backend. A node replies, if only with an error."""
+    if is_unix_socket(address):  # Only a single node records such an address.
+        return False
     try:
         with socket.create_connection(address, _TIMEOUT_SECONDS) as connection:
             connection.sendall(b"PING\r\n")

@@ -65,6 +65,24 @@ def test_host_of_kvstore_keeps_both_families(machine: Machine) -> None:
     assert machine.ports() == {"*:6379"}
 
 
+@pytest.mark.parametrize(
+    ("bind", "host"),
+    [
+        (f"-203.0.113.1 -{REMOTE}", REMOTE),
+        (f"127.0.0.1 -{REMOTE}", REMOTE),
+        ("-203.0.113.1 ::1 127.0.0.1", "127.0.0.1"),
+    ],
+)
+def test_node_advertises_an_address_that_it_has(machine: Machine, bind: str, host: str) -> None:
+    machine.start(f"--bind {bind}")
+    assert machine.cli(f"-h {host} kv.nodes") == f"{host}\n6379"
+
+
+def test_recover_does_not_take_a_socket_for_a_host(machine: Machine) -> None:
+    stop(machine.start(f"--port 0 --unixsocket {'s' * 64}"))  # Too long for a label in DNS.
+    assert "next: " in kvcluster(machine, "recover kvcluster --data-dir new --yes")
+
+
 def test_only_optional_addresses_may_be_missing(machine: Machine) -> None:
     machine.run("ip", "address", "del", "::1/128", "dev", "lo")
     for bind in ("127.0.0.1 203.0.113.1", "-::1"):

@@ -29,6 +29,14 @@ def local_host(flag: str) -> str:
     return max(names, key=lambda host: (_is_available(host), is_loopback(host)))
 
 
+def advertised_host(flag: str) -> str:
+    """Chooses an address that this machine has. `kvstore` would choose before it binds them."""
+    return min(
+        hosts(flag),
+        key=lambda host: (not _is_available(host), is_loopback(host), host in ("::1", "localhost")),
+    )
+
+
 def is_wildcard(host: str) -> bool:
     return host == "0.0.0.0" or _is_ipv6_wildcard(host)
 

@@ -191,6 +191,8 @@ def _flags(values: dict[str, str]) -> dict[str, str]:
         if _variable("PEER_SECRET_FILE"):  # A container's own host name does not last.
             raise ValueError("set KVSTORE_ADVERTISE to the name at which peers reach this node")
         flags["advertise"] = socket.gethostname()
+    elif not _variable("ADVERTISE"):
+        flags["advertise"] = addresses.advertised_host(flags["host"])
     return flags
 
 
