@@ -13,6 +13,9 @@
 namespace kvcluster::replica {
 namespace {
 
+constexpr const char* kEmptyVolumeAdvice =
+    "Under redis-server, also move an emptied node's dump away, or it is loaded again";
+
 std::vector<NodeId> ids_of(const std::vector<raft::Member>& members) {
   std::vector<NodeId> ids;
   ids.reserve(members.size());
@@ -177,17 +180,17 @@ std::string Bootstrap::wait_reason() const {
     return fmt::format(
         "the cluster is not formed: nodes {} were each restored from a backup or loaded from "
         "Redis's files. Keep the data of one node, and start the others with empty data "
-        "directories",
-        format_ids(restored));
+        "directories. {}",
+        format_ids(restored), kEmptyVolumeAdvice);
   }
   if (const NodeId member = peer_with_cluster(); member != kNoNode) {
     if (options_.predecessor) {
       return fmt::format(
           "this node was restored from a backup or loaded from Redis's files, but node {} still "
           "has the data of another cluster. To use this node's data, start all other nodes with "
-          "empty data directories. To join that cluster, start this node with an empty one. See "
-          "docs/runbooks/backup.md#start-the-new-cluster",
-          member.value());
+          "empty data directories. To join that cluster, start this node with an empty one. {}. "
+          "See docs/runbooks/backup.md#start-the-new-cluster",
+          member.value(), kEmptyVolumeAdvice);
     }
     return fmt::format(
         "this node has an empty data directory and is waiting to join the cluster of node {}. Use "

@@ -365,6 +365,7 @@ TEST_F(AdmissionTest, RestoredNodeAndOldClusterStayApart) {
   Bootstrap bootstrap(with_backup);
   ASSERT_TRUE(bootstrap.on_hello(member(2)));
   EXPECT_TRUE(bootstrap.wait_reason().contains("node 2 still has the data of another cluster"));
+  EXPECT_TRUE(bootstrap.wait_reason().contains("dump away"));
 }
 
 TEST_F(AdmissionTest, OnlyEntriesAndSnapshotsIdentifyLeader) {
