@@ -96,6 +96,11 @@ std::string Formation::explain() const {
   std::string text = bootstrap_->wait_reason();
   // The replies are obsolete once a member has dialed this node.
   if (bootstrap_->may_offer(bootstrap_->peer_with_cluster())) return text;
+  if (!may_join_ && !options_.predecessor && awaits_existing_cluster()) {
+    return "this node is empty, and needs a password to become a new member of its peers' cluster. "
+           "Restart all nodes with --requirepass-file FILE, or with --requirepass PASSWORD if they "
+           "run as redis-server";
+  }
   for (const auto& [address, reply] : join_replies_)
     text += fmt::format("; {}: {}", address, reply);
   return text;

@@ -135,6 +135,14 @@ TEST_F(PeersTest, RefusesJoinWithoutClusterOrPermission) {
   EXPECT_THAT(peers->inbound_up(now(), join_hello(4)).error().context, HasSubstr(join_refusal));
 }
 
+TEST_F(PeersTest, EmptyNodeWithoutPasswordSaysWhyItCannotJoin) {
+  join_refusal = "no password";
+  start(replica::kNoCluster);
+  EXPECT_THAT(peers->formation().explain(), HasSubstr("not formed yet"));
+  peers->link_refused(now(), NodeId(2), {ErrorCode::kBusy, "node 2 has a cluster"});
+  EXPECT_THAT(peers->formation().explain(), HasSubstr("needs a password"));
+}
+
 TEST_F(PeersTest, RepeatedJoinRequestChangesOnlyTheAddress) {
   cluster.make_leader(1);
   join();
