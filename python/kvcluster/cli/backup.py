@@ -387,11 +387,10 @@ def _entry_point_data_dir() -> Path:
     default = Path(DATA_DIRECTORY)
     if (default / "LOCK").exists():
         return default
-    if in_image():
-        locks = Path().glob(f"*/{DATA_DIRECTORY}/LOCK")
-        found = [lock.parent for lock in locks if not lock.parts[0].startswith("replaced")]
-        if len(found) <= 1:
-            return found[0] if found else default
+    # Data in a subdirectory may belong to another `dir`, or may have been moved aside.
+    locks = Path().glob(f"*/{DATA_DIRECTORY}/LOCK")
+    if in_image() and all(lock.parts[0].startswith("replaced") for lock in locks):
+        return default
     raise ValueError("name the stopped node's directory, as in --data-dir /data/kvcluster")
 
 

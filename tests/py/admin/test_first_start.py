@@ -145,6 +145,23 @@ def test_a_missing_manifest_is_explained(tmp_path: Path) -> None:
         load(tmp_path, appendfilename="other.aof")
 
 
+def test_a_manifest_without_the_data_directory_stops_a_single_node(tmp_path: Path) -> None:
+    for _ in range(2):  # kvstore may fail before it has written anything.
+        load(tmp_path, appendonly=True)
+    (tmp_path / "node").rmdir()
+    with pytest.raises(LoadFailed, match="appendonlydir has no data"):
+        load(tmp_path, appendonly=True)
+    assert load(tmp_path, appendonly=True, in_cluster=True) == ""
+
+
+def test_a_loaded_file_that_equals_the_new_dump_is_kept(tmp_path: Path) -> None:
+    write_dump(tmp_path)
+    load(tmp_path)
+    (tmp_path / "node").rename(tmp_path / "away")
+    load(tmp_path)
+    assert (tmp_path / "imported-2/dump.rdb").read_bytes() == (tmp_path / "dump.rdb").read_bytes()
+
+
 def test_a_stop_that_becomes_another_error_exits_cleanly(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -175,17 +175,18 @@ def test_dump_that_was_copied_back_is_restored(machine: Machine, when: str) -> N
 
 @pytest.mark.parametrize("save", ["backup take", "export"])
 def test_restore_reads_standard_input(machine: Machine, save: str) -> None:
+    restore = "restore - --replace --data-dir 'my dir/kvcluster'"
     node = machine.start(CUSTOM, KVSTORE_ID="2", KVSTORE_ADVERTISE="localhost")
     machine.cli("incr n")
     kvcluster(machine, f"{save} saved")
     machine.cli("incr n")
-    assert "is in use" in kvcluster(machine, "restore - --replace <saved")
+    assert "is in use" in kvcluster(machine, f"{restore} <saved")
     stop(node)
     before = set(machine.directory.glob("my dir/*"))
     (machine.directory / "cut").write_bytes((machine.directory / "saved").read_bytes()[:-10])
-    assert "truncated" in kvcluster(machine, "restore - --replace <cut")
+    assert "truncated" in kvcluster(machine, f"{restore} <cut")
     assert set(machine.directory.glob("my dir/*")) == before
-    assert "1 key" in kvcluster(machine, "restore - --replace <saved")
+    assert "1 key" in kvcluster(machine, f"{restore} <saved")
     assert on_redis(machine, CUSTOM, "get n") is None
     assert on_node(machine, CUSTOM, "get n", KVSTORE_ID="2") == "1"
 
@@ -204,6 +205,12 @@ def test_killed_restore_leaves_old_or_new_data(machine: Machine, name: str, expe
 
 def test_restore_moves_only_a_data_directory(machine: Machine) -> None:
     assert "not a data directory" in kvcluster(machine, "restore saved --replace --data-dir .")
+
+
+def test_restore_does_not_guess_the_data_directory(machine: Machine) -> None:
+    on_node(machine, "", "incr n")
+    (machine.directory / "kvcluster").rename(machine.directory / "my dir/kvcluster")
+    assert "name the stopped node's directory" in kvcluster(machine, "restore dump.rdb --replace")
 
 
 def test_node_starts_after_recover(machine: Machine) -> None:

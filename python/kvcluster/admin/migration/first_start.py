@@ -80,6 +80,12 @@ def load_redis_files(
         if files.dump and files.is_own(dump):
             log("info", f"Not loading {dump}, because this node wrote it from {data_dir}")
         if not (files.foreign() or any(map(Path.exists, unfinished))):
+            if appendonly and manifest.exists() and not (in_cluster or data_dir.exists()):
+                raise LoadFailed(
+                    f"{aof_directory} has no data, because the node that wrote it kept its data in "
+                    f"{data_dir}, which is missing. Restore a dump or a backup with `kvcluster "
+                    f"restore FILE --replace`, or move {aof_directory} away to start empty"
+                )
             return _prepare_link(files, log, appendonly=appendonly)
         with handover.locked(directory, busy):
             handover.clean_up(data_dir)
@@ -141,6 +147,7 @@ def _prepare_link(files: RedisFiles, log: Log, *, appendonly: bool | None) -> Pa
         return None
     if appendonly:
         try:
+            files.data_dir.mkdir(0o700, exist_ok=True)  # A manifest without it stops the start.
             files.write_manifest()
             return files.link
         except OSError as error:  # A node on a full disk must start, so that keys can be deleted.

@@ -103,11 +103,13 @@ def complete(files: RedisFiles, log: Log, *, appendonly: bool | None, dumps: boo
         <= record["files"].items()
     ]:
         return changed
+    # This must precede the new dump, which makes any file with equal contents the node's own.
+    old = [file for path in stale for file in files.foreign_files(path)]
     if dumps and files.dump and record.get("needs_dump"):
         with _new_dump(files.dump, files.data_dir) as new_dump:
-            is_complete = _replace(files, stale, target, new_dump, log, appendonly=appendonly)
+            is_complete = _replace(files, old, target, new_dump, log, appendonly=appendonly)
     else:
-        is_complete = _replace(files, stale, target, None, log, appendonly=appendonly)
+        is_complete = _replace(files, old, target, None, log, appendonly=appendonly)
     if not is_complete:
         write_record(files.data_dir, target, record["files"], needs_dump=False)
         return []
@@ -152,7 +154,7 @@ def _new_dump(dump: Path, data_dir: Path) -> Iterator[Path]:
 
 def _replace(
     files: RedisFiles,
-    stale: list[Path],
+    old: list[Path],
     target: Path,
     new_dump: Path | None,
     log: Log,
@@ -160,8 +162,7 @@ def _replace(
     appendonly: bool | None,
 ) -> bool:
     """Returns false if a stale file had to stay."""
-    old = [file for path in stale for file in files.foreign_files(path)]
-    had_aof = any(path != files.dump for path in stale)
+    had_aof = any(file != files.dump for file in old)
     try:
         for file in old:
             _keep(file, target / file.relative_to(files.directory))
