@@ -257,7 +257,8 @@ Admission admit(const Hello& hello, NodeId self, const ClusterId& cluster_id,
     if (empty && hello.log_end != Index{}) {
       return refuse(fmt::format(
           "node {} was restored from a backup and cannot join the old cluster. To use the backup, "
-          "restart all other nodes with empty data directories",
+          "restart all other nodes with empty data directories. To keep the cluster's data, empty "
+          "only the restored node",
           hello.from.value()));
     }
     return {
