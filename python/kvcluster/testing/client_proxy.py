@@ -1,6 +1,6 @@
 """A proxy that gives clients one address for all nodes, and injects faults into their connections.
 
-It parses RESP to tell which command a reply belongs to, and therefore terminates TLS.
+It parses RESP to match replies with commands, and therefore terminates TLS.
 """
 
 from __future__ import annotations

@@ -42,7 +42,7 @@ TEST_F(PeersTest, RejectedPeerDoesNotDelayForcedBootstrap) {
   EXPECT_NE(peers->formation().genesis(), nullptr);
 }
 
-// Version 0.4.0 refuses a stranger with kWrongIdentity.
+// Version 0.4.0 refuses an unknown node with kWrongIdentity.
 TEST_F(PeersTest, RefusedEmptyNodeAlternatesJoinRequestAndHello) {
   for (const ErrorCode code : {ErrorCode::kBusy, ErrorCode::kWrongIdentity}) {
     for (const NodeId recipient : {NodeId(2), kNoNode}) {

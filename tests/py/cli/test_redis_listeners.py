@@ -153,9 +153,9 @@ def test_listeners_share_protected_mode_and_the_limit_of_clients(machine: Machin
     ],
 )
 def test_tls_port_checks_certificates(machine: Machine, option: str, admitted: list[bool]) -> None:
-    Authority(machine.directory / "other").issue("stranger", directory=machine.directory)
+    Authority(machine.directory / "other").issue("untrusted", directory=machine.directory)
     machine.start(f"{TLS} {option}")
-    logins = ("--cert node.pem --key node.key", "", "--cert stranger.pem --key stranger.key")
+    logins = ("--cert node.pem --key node.key", "", "--cert untrusted.pem --key untrusted.key")
     replies = [machine.cli(f"-p 7000 --tls --cacert ca.pem {login} ping") for login in logins]
     assert [reply == "PONG" for reply in replies] == admitted
     assert "requires TLS" in machine.cli("-p 7000 ping")

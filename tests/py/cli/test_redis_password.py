@@ -79,7 +79,7 @@ def test_password_that_changes_with_a_restore_is_retired(machine: Machine, comma
     assert machine.cli("-a new get k") == "v"
 
 
-def test_rotation_of_three_nodes_locks_nobody_out(machine: Machine) -> None:
+def test_rotation_of_three_nodes_keeps_logins_working(machine: Machine) -> None:
     """Follows docs/runbooks/containers.md, after an earlier rotation has stored `old`."""
     nodes = {node: start_member(machine, node, "old") for node in NODES}
     await_service(machine, "old")
