@@ -50,7 +50,9 @@ def test_hostile_transactions_abort_without_affecting_followers(
         client.mset({"value": "x" * 1_000_000, "a" * 1_000_000: ""})
         term = cluster.status(leader).term
         for name, (commands, setting) in HOSTILE.items():
-            client.config_set(TIME_LIMIT, max_ms if setting == TIME_LIMIT else 60_000)
+            client.config_set(
+                TIME_LIMIT, max_ms if setting == TIME_LIMIT else round(60_000 * factor)
+            )
             transaction = client.pipeline().set("first", 1)
             for command in commands:
                 transaction.execute_command(*command)
