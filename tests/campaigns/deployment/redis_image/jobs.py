@@ -17,6 +17,8 @@ from redis.backoff import ConstantBackoff
 PAUSE_SECONDS = 0.01
 # The job of a worker that has lost its lock is delivered again after this time.
 REDELIVERY_MS = 5000
+# On a slow machine, the worker would fall behind without limit. Up to 300 jobs are merely delayed.
+PENDING_JOBS_MAX = 400
 
 
 def connect() -> redis.asyncio.Redis:
@@ -48,6 +50,9 @@ async def main() -> None:
     queue = bullmq.Queue("jobs", {"connection": connect()})
     refused = 0
     while not stop.is_set():
+        await asyncio.wait([stopped], timeout=PAUSE_SECONDS)
+        if 2 * len(acknowledged) - len(ran) >= PENDING_JOBS_MAX:
+            continue
         job = len(acknowledged) + refused
         try:
             await queue.add("record", job)
@@ -57,8 +62,8 @@ async def main() -> None:
         except redis.RedisError as error:
             refused += 1
             print(f"Cannot add job {job}: {error}", flush=True)
-        await asyncio.wait([stopped], timeout=PAUSE_SECONDS)
     expected = acknowledged | {-job - 1 for job in acknowledged}
+    print(f"Waiting for {len(expected - ran)} pending jobs", flush=True)
     async with asyncio.timeout(60):
         while expected - ran:
             progress.clear()
