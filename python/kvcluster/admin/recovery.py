@@ -15,8 +15,8 @@ from kvcluster._core.raft import MemberRole
 from kvcluster.admin.backup import BackupWriter
 from kvcluster.admin.encryption import encrypting
 from kvcluster.admin.member_probe import Finding, MemberProbe, Presence
+from kvcluster.admin.migration.password_history import copy_password_history
 from kvcluster.admin.migration.redis_files import OWN_DUMPS, replace_file
-from kvcluster.admin.password_history import copy_password_history
 from kvcluster.admin.safe_path import check_no_links
 from kvcluster.admin.storage import Location, writing
 from kvcluster.client.directory import Address, parse_address

@@ -12,6 +12,7 @@ from pathlib import Path
 from kvcluster.admin.backup import open_backup
 from kvcluster.admin.encryption import prepend
 from kvcluster.admin.migration import handover
+from kvcluster.admin.migration.password_history import copy_password_history
 from kvcluster.admin.migration.private_node import LoadedDirectory, build_directory
 from kvcluster.admin.migration.redis_files import (
     DATA_DIRECTORY,
@@ -21,7 +22,6 @@ from kvcluster.admin.migration.redis_files import (
     sync,
 )
 from kvcluster.admin.migration.snapshot import Progress
-from kvcluster.admin.password_history import copy_password_history
 from kvcluster.native.backup import READ_BYTES, BackupInfo, restore
 
 # An RDB file, or a command or annotation of an append-only file.
