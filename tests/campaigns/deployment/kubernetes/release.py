@@ -68,6 +68,8 @@ class Release:
             "name": "writer",
             "image": IMAGE,
             "command": ["sh", "-c", python, program, self.name, str(port)],
+            # Without a request, busy pods starve the writer, and its pauses count as outages.
+            "resources": {"requests": {"cpu": "100m"}},
             "volumeMounts": [{"name": "secrets", "mountPath": "/secrets"}],
             "securityContext": {
                 "runAsNonRoot": True,
