@@ -143,6 +143,7 @@ void Membership::maintain(Instant now) {
   if (replica_ != nullptr) add_members();
   if (now >= next_join_warning_) warn_of_delayed_join(now);
   if (replica_ == nullptr && peers_.local().options().join_existing) return;
+  if (peers_.formation().awaits_existing_cluster()) return;
   // The members are expected to refuse a node that was removed.
   if (peers_.removal().sender() != kNoNode) return unreachable_log_.reset();
   unreachable_log_.update(now, peer_states(), replica_ == nullptr);
