@@ -7,7 +7,7 @@ import pytest
 import redis
 
 from tests.py.support.clusters import StartCluster
-from tests.py.support.timing import SHORT_ELECTION_MS, slowdown
+from tests.py.support.timing import SHORT_ELECTION_MS
 
 Command = Sequence[str | bytes | int]
 MEMORY_LIMIT = "max-request-memory-bytes"
@@ -39,10 +39,7 @@ def peak_memory_mib(pid: int) -> int:
 def test_hostile_transactions_abort_without_affecting_followers(
     start_cluster: StartCluster,
 ) -> None:
-    # The leader must report its progress within the default election timeout, counted in CPU time.
-    factor = slowdown()
-    min_ms, max_ms = (round(ms * factor) for ms in SHORT_ELECTION_MS)
-    cluster = start_cluster(faults=False, election_timeout_ms=(min_ms, max_ms))
+    cluster = start_cluster(faults=False, election_timeout_ms=SHORT_ELECTION_MS)
     leader = cluster.wait_for_leader()
     follower = leader % 3 + 1
     with cluster.node_client(leader, socket_timeout=None) as client:
@@ -50,9 +47,7 @@ def test_hostile_transactions_abort_without_affecting_followers(
         client.mset({"value": "x" * 1_000_000, "a" * 1_000_000: ""})
         term = cluster.status(leader).term
         for name, (commands, setting) in HOSTILE.items():
-            client.config_set(
-                TIME_LIMIT, max_ms if setting == TIME_LIMIT else round(60_000 * factor)
-            )
+            client.config_set(TIME_LIMIT, 300 if setting == TIME_LIMIT else 60_000)
             transaction = client.pipeline().set("first", 1)
             for command in commands:
                 transaction.execute_command(*command)

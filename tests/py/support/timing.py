@@ -1,6 +1,5 @@
 """Measures and waits in ways that do not depend on the load of the machine."""
 
-import time
 from contextlib import suppress
 from pathlib import Path
 
@@ -11,14 +10,6 @@ from tests.py.support.clusters import ELECTION_TIMEOUT_MS
 BEYOND_ELECTION_MS = ELECTION_TIMEOUT_MS[1] + 500
 # The default of a node, for tests that wait out election timeouts or must notice a short stall.
 SHORT_ELECTION_MS = (150, 300)
-
-
-def slowdown() -> float:
-    """Returns the elapsed time per unit of CPU time, which is 1 if a processor is free."""
-    start, cpu_start = time.monotonic(), time.thread_time()
-    while (used := time.thread_time() - cpu_start) < 0.2:
-        pass
-    return (time.monotonic() - start) / used
 
 
 def cpu_seconds(cluster: LocalCluster, node: int = 1) -> float:
