@@ -62,8 +62,8 @@ void Formation::on_cluster_found(NodeId peer) {
   if (bootstrap_) bootstrap_->on_cluster_found(peer);
 }
 
-// An offer can outlive its sender's disk. This node may since have told the sender's successor that
-// it is empty, and the successor may have formed another cluster. A live member repeats its offer.
+// An offer can arrive after its sender has lost its disk. The restarted sender may have found this
+// node empty, and formed another cluster. A live member repeats its offer.
 Status Formation::on_offer(NodeId from, const replica::GenesisOffer& offer) {
   return bootstrap_ && bootstrap_->may_offer(from) ? bootstrap_->on_offer(offer) : Status();
 }

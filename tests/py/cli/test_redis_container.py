@@ -151,7 +151,7 @@ def test_two_loaded_nodes_stop_with_advice(machine: Machine) -> None:
     assert "Keep the data of one node" in machine.log()
 
 
-def test_node_that_lost_its_volume_tells_clients_why_it_waits(
+def test_node_that_lost_its_volume_reports_the_reason_to_clients(
     machine: Machine, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("KVSTORE_REPLACE_LOST_DISK_SECONDS", "86400")
