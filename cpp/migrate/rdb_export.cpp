@@ -12,6 +12,7 @@
 #include "kv/machine/dry_run.hpp"
 #include "kv/rdb/crc64.hpp"
 #include "kv/rdb/format.hpp"
+#include "kv/rdb/packed.hpp"
 #include "kv/rdb/writer.hpp"
 
 namespace kvcluster::migrate {
@@ -66,6 +67,7 @@ class Exporter final : private kv::rdb::Output {
                     field_ttls_ ? kv::rdb::kFieldExpiryVersion : kv::rdb::kDefaultVersion));
     kv::visit_libraries(view_.keyspace, [this](const auto& library) { write_library(library); });
     for (kv::Database database = 0; database < kv::kDatabases; ++database) write_database(database);
+    if (summary_.unportable_stream) write_listpack_check();
     count_omitted_state();
     opcode(Opcode::kEof);
     u64(kv::rdb::crc64(crc_, chunk_));
@@ -141,6 +143,25 @@ class Exporter final : private kv::rdb::Output {
       kv::rdb::write_value(view_, record, *this);
     }
     ++summary_.keys;
+  }
+
+  // A server does not parse a stream while it loads it, so one that expects the other listpack
+  // encoding would start, and crash when a client reads the stream. It does parse a list of unknown
+  // length. Such a list makes that server fail during the load, and the others drop it as expired.
+  void write_listpack_check() {
+    opcode(Opcode::kAux);
+    string("%kvcluster");  // the prefix makes the server log the value
+    string(
+        fmt::format("If the load fails now, this server cannot read a stream in the file. Start "
+                    "kvcluster again, and run `kvcluster export` {} --new-listpacks",
+                    new_listpacks_ ? "without" : "with"));
+    opcode(Opcode::kExpireMs);
+    u64(1);
+    u8(kv::rdb::kListOfListpacks);
+    string("kvcluster:listpack-encoding-check");
+    length(1);
+    length(kv::rdb::kPackedNode);
+    string(kv::rdb::ListpackWriter::sample(new_listpacks_));
   }
 
   void count_field_ttls(kv::Database database, const kv::ScannedKey& hash) {

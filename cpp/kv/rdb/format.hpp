@@ -47,6 +47,8 @@ inline constexpr std::uint8_t kInteger8 = 0xC0;  // 0xC1 is a 16-bit integer
 inline constexpr std::uint8_t kInteger32 = 0xC2;
 inline constexpr std::uint8_t kCompressed = 0xC3;
 
+inline constexpr std::uint8_t kListOfListpacks = 18;
+inline constexpr std::uint8_t kPackedNode = 2;  // marks a listpack in such a list
 inline constexpr std::uint8_t kHashWithExpiries = 24;
 inline constexpr std::int64_t kMaxDumpedExpiryMs = (std::int64_t{1} << 48U) - 1;
 

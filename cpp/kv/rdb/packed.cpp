@@ -116,6 +116,13 @@ ListpackCursor::ListpackCursor(BytesView packed) : in_(packed) {
 
 Bytes ListpackCursor::next() { return listpack_entry(in_); }
 
+Bytes ListpackWriter::sample(bool use_new_encoding) {
+  ListpackWriter writer([use_new_encoding] { return use_new_encoding; });
+  writer.add_string(Bytes(16'378, 'x'));
+  writer.count_ = kUnknownCount;
+  return writer.finish();
+}
+
 void ListpackWriter::add_integer(std::uint64_t bits) {
   const std::size_t begin = entries_.size();
   Encoder out(entries_);

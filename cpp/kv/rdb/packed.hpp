@@ -39,6 +39,9 @@ class ListpackWriter {
   explicit ListpackWriter(std::function<bool()> use_new_encoding)
       : use_new_encoding_(std::move(use_new_encoding)) {}
 
+  // Returns a listpack with one such string, and without a count in its header.
+  [[nodiscard]] static Bytes sample(bool use_new_encoding);
+
   void add_integer(std::uint64_t bits);  // two's complement
   void add_string(BytesView text);
   [[nodiscard]] Bytes finish() const;

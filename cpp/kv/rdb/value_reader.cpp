@@ -52,7 +52,7 @@ constexpr Encoding kCommonEncodings[] = {
     {1, RecordType::kList},
     {10, RecordType::kList, Layout::kPacked, unpack_ziplist},
     {14, RecordType::kList, Layout::kBlocks, unpack_ziplist},
-    {18, RecordType::kList, Layout::kTaggedBlocks, unpack_listpack},
+    {kListOfListpacks, RecordType::kList, Layout::kTaggedBlocks, unpack_listpack},
     {2, RecordType::kSet},
     {11, RecordType::kSet, Layout::kPacked, unpack_intset},
     {20, RecordType::kSet, Layout::kPacked, unpack_listpack},
@@ -133,8 +133,7 @@ class CollectionReader {
 
   void read_block() {
     constexpr std::uint64_t kOneElement = 1;
-    constexpr std::uint64_t kPackedElements = 2;
-    const auto tag = encoding_.layout == Layout::kTaggedBlocks ? in_.length() : kPackedElements;
+    const auto tag = encoding_.layout == Layout::kTaggedBlocks ? in_.length() : kPackedNode;
     if (tag == kOneElement) return read_element();
     std::size_t column = 0;
     const auto add_word = [&](BytesView word) {
@@ -143,7 +142,7 @@ class CollectionReader {
       if (column == 0 && in_.ok()) visitor_.element(element_);
       return in_.ok();
     };
-    in_.require(tag == kPackedElements && encoding_.unpack(in_.string(), add_word) && column == 0,
+    in_.require(tag == kPackedNode && encoding_.unpack(in_.string(), add_word) && column == 0,
                 "invalid packed collection");
   }
 

@@ -100,9 +100,22 @@ def test_stream_strings_with_two_encodings(client: Client, dump: Path, size: int
     assert warning.startswith("stream 'stream'")
     with loaded(dump) as target:
         assert target.xrange("stream") == client.xrange("stream")
+        assert target.dbsize() == 2
     old_size = dump.stat().st_size
     assert admin.export_rdb(client, dump, new_listpacks=True).warnings == ()
-    assert dump.stat().st_size == old_size - 1
+    # The stream and the key that checks the encoding each lose a byte, and the advice changes.
+    assert dump.stat().st_size == old_size - 2 + len("without") - len("with")
+
+
+def test_server_with_the_other_stream_encoding_does_not_start(client: Client, dump: Path) -> None:
+    client.xadd("stream", {"field": "x" * 16_378})
+    admin.export_rdb(client, dump, new_listpacks=True)
+    command = ["redis-server", "--port", "0", "--unixsocket", "socket", "--crash-log-enabled", "no"]
+    server = subprocess.run(
+        command, cwd=dump.parent, capture_output=True, timeout=HANG_SECONDS, check=False
+    )
+    assert server.returncode != 0
+    assert b"run `kvcluster export` without --new-listpacks" in server.stdout
 
 
 def test_swapped_databases_keep_their_numbers(client: Client, dump: Path) -> None:

@@ -82,6 +82,14 @@ def test_swaps_in_both_directions_keep_every_write(machine: Machine, options: st
     assert on_redis(machine, options, "incr n") == "5"
 
 
+@pytest.mark.parametrize("options", ["", AOF])
+def test_check_of_the_stream_encoding_leaves_no_key(machine: Machine, options: str) -> None:
+    assert on_node(machine, options, f"xadd stream 1-1 field {'x' * 16_378}") == "1-1"
+    assert on_redis(machine, options, "keys '*'") == "stream"
+    follow_advice(machine, options)
+    assert on_node(machine, options, "keys '*'") == "stream"
+
+
 @pytest.mark.parametrize(("options", "expected"), [("", "1"), (AOF, None)])
 def test_after_a_kill_redis_has_the_last_dump_or_refuses(
     machine: Machine, options: str, expected: str | None

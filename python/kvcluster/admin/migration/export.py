@@ -124,8 +124,8 @@ def _warnings(
     if summary.unportable_stream is not None and not new_listpacks:
         yield (
             f"stream {quote(summary.unportable_stream)} has a string whose encoding changed in "
-            "Redis 8.8 and Valkey 9.1. Those servers reject this file or crash when they read the "
-            "stream. For them, export again with --new-listpacks"
+            "Redis 8.8 and Valkey 9.1. Those servers cannot load this file. "
+            "For them, export again with --new-listpacks"
         )
     if summary.field_ttls:
         hashes = [f"database {number}: {quote(key)}" for number, key in summary.first_hashes]
