@@ -32,6 +32,8 @@ void register_requests(py::module_& module) {
   value_class(module, "ReadRequest",
               "Requests a linearizable read (6.4). The result is in Effects.reads.",
               required("id", &ReadRequest::id, "Request ID chosen by the caller."));
+  value_class(module, "AnnounceCommit", "Sends the commit index to a follower without delay.",
+              required("to", &raft::AnnounceCommit::to, "ID of the follower."));
   value_class(module, "TransferLeadership", "Starts a leadership transfer (3.10).",
               optional("to", &TransferLeadership::to, "Target, or 0 for the best follower."));
 }

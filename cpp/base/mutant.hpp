@@ -51,6 +51,8 @@ namespace kvcluster {
   X(SessionForgotten, "a duplicate KV.ONCE is executed again")                                \
   X(SessionsNotInSnapshot, "snapshots omit the sessions")                                     \
   X(ReadRoundReused, "replies to an earlier round confirm a read")                            \
+  X(AnyFollowerConfirms, "a follower's request confirms its read without a quorum")           \
+  X(FollowerReadBeforeNoop, "a follower gets a read index before the no-op is committed")     \
   X(FollowerReadsTooEarly, "a follower reads before it has applied the read index")           \
   X(EarlyDryRun, "a dry run starts before the leader has applied its whole log")              \
   X(DryRunLeaks, "a dry run writes to the real state")                                        \

@@ -76,6 +76,7 @@ bool Core::is_missing_committed(Term peer_term, const EntryId& committed) const 
 
 std::size_t Core::log_memory_bytes() const { return impl_->log.memory_bytes(); }
 bool Core::ready() const { return impl_->ready(); }
+bool Core::is_confirmed_by(NodeId follower) const { return impl_->is_confirmed_by(follower); }
 bool Core::may_propose() const { return impl_->may_propose(); }
 bool Core::quorum_may_have_space() const { return impl_->quorum_may_have_space(); }
 std::size_t Core::unapplied_bytes() const {

@@ -163,6 +163,10 @@ class Core {
   [[nodiscard]] bool is_missing_committed(Term peer_term, const EntryId& committed) const;
   // Returns true if this node is the leader and the first entry of its term is committed.
   [[nodiscard]] bool ready() const;
+  // Returns true if commit_index() is a read index for the reads that `follower` has just asked
+  // for, so that they need no ReadRequest.
+  // Requires: the follower asked after those reads arrived, and while its leader() was this node.
+  [[nodiscard]] bool is_confirmed_by(NodeId follower) const;
   // Returns true if a Propose would be accepted now.
   [[nodiscard]] bool may_propose() const;
   // Returns false if this node is the leader and knows that too many disks are full to commit.

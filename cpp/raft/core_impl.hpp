@@ -197,6 +197,7 @@ struct Core::Impl {
   void on(Propose event);
   void on(Persisted event);
   void on(ReadRequest event);
+  void on(AnnounceCommit event);
   void on(PeerConnected event);
   void on(PeerAlive event);
   void on(PeerBusy event);
@@ -353,6 +354,7 @@ struct Core::Impl {
 
   // --- read_index.cpp --------------------------------------------------------------------------
 
+  [[nodiscard]] bool is_confirmed_by(NodeId follower) const;
   void open_read_round();
   void resolve_reads();
   void fail_reads();

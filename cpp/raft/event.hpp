@@ -41,6 +41,11 @@ struct ReadRequest {
   std::uint64_t id = 0;
 };
 
+// A follower waits for the commit index, so it is sent without Config::commit_notice_delay.
+struct AnnounceCommit {
+  NodeId to;
+};
+
 // A connection to a peer was established. `priority` is the peer's leader priority.
 struct PeerConnected {
   NodeId peer;
@@ -130,8 +135,9 @@ struct StorageFull {
   std::uint64_t max_log_bytes = UINT64_MAX;
 };
 
-using Event = std::variant<Tick, Receive, Propose, Persisted, ReadRequest, PeerConnected, PeerAlive,
-                           PeerBusy, Resumed, PeerLost, Applied, Compact, SnapshotChunk,
-                           SnapshotUnavailable, SnapshotStored, TransferLeadership, StorageFull>;
+using Event =
+    std::variant<Tick, Receive, Propose, Persisted, ReadRequest, AnnounceCommit, PeerConnected,
+                 PeerAlive, PeerBusy, Resumed, PeerLost, Applied, Compact, SnapshotChunk,
+                 SnapshotUnavailable, SnapshotStored, TransferLeadership, StorageFull>;
 
 }  // namespace kvcluster::raft

@@ -1,6 +1,6 @@
 // ReadIndex (dissertation, 6.4): linearizable reads without a log entry. After reads arrive, the
 // leader sends a round of heartbeats. Replies from a quorum prove that it is still the leader. All
-// waiting reads share one round.
+// waiting reads share one round. A follower's request can take the place of that round.
 #include <algorithm>
 
 #include "base/mutant.hpp"
@@ -14,6 +14,28 @@ void Core::Impl::on(ReadRequest event) {
     return;
   }
   leader_state().reads.push_back({.id = event.id, .round = 0, .index = Index(0)});
+}
+
+// Claim: if this returns true in term T, commit_index covers every entry that was committed before
+// the follower's reads arrived.
+//
+//   1. After the reads had arrived, the follower still followed this node, so its term was at most
+//      T. This node's term is still T. Neither had therefore voted in a later term at that time.
+//   2. The first leader after T has all entries that this node has committed (3.6.3), so it is
+//      elected in this node's committed configuration or a later one. Only one change of voters is
+//      uncommitted at a time, so its quorum overlaps every quorum of the latest configuration
+//      (4.3).
+//   3. The two nodes are such a quorum. By 1 and 2, no leader after T existed when the reads
+//      arrived.
+//   4. This node has committed an entry of T, so commit_index covers the commits of all terms to T.
+//
+// No step depends on how long the request was delayed.
+bool Core::Impl::is_confirmed_by(NodeId follower) const {
+  const bool is_quorum =
+      quorum_value([&](NodeId voter) { return voter == config.self || voter == follower; });
+  if (mutated(Mutant::kAnyFollowerConfirms)) return ready();
+  if (mutated(Mutant::kFollowerReadBeforeNoop)) return is_quorum;
+  return ready() && is_quorum;
 }
 
 void Core::Impl::open_read_round() {

@@ -48,6 +48,11 @@ std::uint64_t Core::Impl::unannounced_commits(const Progress& peer) const {
   return announceable.value() - peer.commit_sent.value();
 }
 
+void Core::Impl::on(AnnounceCommit event) {
+  Progress* const peer = find_progress(event.to);
+  if (peer != nullptr && unannounced_commits(*peer) > 0) send_empty_append(*peer);
+}
+
 void Core::Impl::replicate() {
   std::vector<Progress>& progress = leader_state().progress;
   Instant& commit_notice_deadline = leader_state().commit_notice_deadline;

@@ -36,17 +36,28 @@ void ReadIndex::on_outcomes(std::span<const raft::ReadOutcome> outcomes) {
     if (!outcome.confirmed) continue;
     const Round& round = found.mapped();
     set_index(round.local, round.index);
-    for (const auto& [follower, id] : round.followers) {
-      ReadIndexReply reply{id, round.index, durable_indices()};
-      if (context_.core.configuration().level == kFirstLevel) {
-        context_.outbox.send(follower, UntimedReadIndexReply{std::move(reply)});
-        continue;
-      }
-      reply.time = round.local.time;
-      if (mutated(Mutant::kReadIndexWithoutTime)) reply.time = 0;
-      context_.outbox.send(follower, std::move(reply));
-    }
+    for (const auto& [follower, id] : round.followers)
+      send_reply(follower, id, round.index, round.local.time);
   }
+}
+
+std::optional<raft::AnnounceCommit> ReadIndex::on_request(NodeId from, ReadIndexRequest request) {
+  if (!context_.is_leader()) return std::nullopt;
+  if (!context_.core.is_confirmed_by(from)) {
+    followers_[from] = request.id;
+    return std::nullopt;
+  }
+  send_reply(from, request.id, context_.core.commit_index(), timekeeper_.time(context_.now));
+  return raft::AnnounceCommit{from};
+}
+
+void ReadIndex::send_reply(NodeId follower, std::uint64_t id, Index index, WallMillis time) {
+  ReadIndexReply reply{id, index, durable_indices()};
+  if (context_.core.configuration().level == kFirstLevel)
+    return context_.outbox.send(follower, UntimedReadIndexReply{std::move(reply)});
+  reply.time = time;
+  if (mutated(Mutant::kReadIndexWithoutTime)) reply.time = 0;
+  context_.outbox.send(follower, std::move(reply));
 }
 
 void ReadIndex::on_reply(const ReadIndexReply& reply) {

@@ -1,9 +1,10 @@
 // Establishes when this node's state is recent enough for a linearizable read (dissertation, 6.4).
 //
 // The leader records its commit index, and confirms its leadership with a round of heartbeats. A
-// follower asks the leader to do so. The read is *confirmed* once this node has applied that index,
-// and may then run on any later state. The leader also records its clock, by which the read decides
-// whether a key is due (kv/state/read_time.hpp).
+// follower asks the leader for that index, which needs no round if the two are a quorum. The read
+// is *confirmed* once this node has applied the index, and may then run on any later state. The
+// leader also records its clock, by which the read decides whether a key is due
+// (kv/state/read_time.hpp).
 //
 // Reads are identified by Origin::sequence. One request covers all reads that arrived before it was
 // sent. That holds even if its reply is late, duplicated or from a former leader, so an unanswered
@@ -39,8 +40,10 @@ class ReadIndex {
   [[nodiscard]] Instant next_deadline() const;
 
   void on_outcomes(std::span<const raft::ReadOutcome> outcomes);
-  // Requires: this node is the leader. A follower's request supersedes its earlier ones.
-  void on_request(NodeId from, ReadIndexRequest request) { followers_[from] = request.id; }
+  // A follower's request supersedes its earlier ones. If it is answered at once, returns the event
+  // that the caller must pass to the Raft core.
+  [[nodiscard]] std::optional<raft::AnnounceCommit> on_request(NodeId from,
+                                                               ReadIndexRequest request);
   void on_reply(const ReadIndexReply& reply);
   void on_role_changed();
   void on_elected() { noop_index_ = context_.core.last_index(); }
@@ -58,6 +61,7 @@ class ReadIndex {
     Requests followers;
   };
 
+  void send_reply(NodeId follower, std::uint64_t id, Index index, WallMillis time);
   void set_index(Reads reads, Index index);
 
   Context context_;

@@ -335,7 +335,7 @@ Status Replica::receive(Instant now, NodeId from, PeerMessage message) {
   } else if (const auto* execution = std::get_if<ExecutionReport>(&message)) {
     self.router.on_report(from, *execution);
   } else if (const auto* request = std::get_if<ReadIndexRequest>(&message)) {
-    if (self.context.is_leader()) self.read_index.on_request(from, *request);
+    if (const auto announce = self.read_index.on_request(from, *request)) self.step(*announce);
   } else if (const auto* read_index = std::get_if<ReadIndexReply>(&message)) {
     self.read_index.on_reply(*read_index);
   } else if (const auto* untimed = std::get_if<UntimedReadIndexReply>(&message)) {

@@ -159,6 +159,10 @@ class ReadRequest:
     id: int
 
 @_value
+class AnnounceCommit:
+    to: int
+
+@_value
 class PeerConnected:
     peer: int
     priority: int = ...
@@ -222,6 +226,7 @@ Event: TypeAlias = (
     | Propose
     | Persisted
     | ReadRequest
+    | AnnounceCommit
     | PeerConnected
     | PeerAlive
     | PeerBusy

@@ -19,6 +19,7 @@ from dataclasses import dataclass
 from types import MappingProxyType
 
 from kvcluster._core.raft import (
+    AnnounceCommit,
     AppendEntries,
     AppendReply,
     Applied,
@@ -73,6 +74,7 @@ Event = (
     | Propose
     | Persisted
     | ReadRequest
+    | AnnounceCommit
     | PeerConnected
     | PeerAlive
     | PeerBusy
@@ -265,6 +267,7 @@ class Bench:
 
 
 __all__ = [
+    "AnnounceCommit",
     "AppendEntries",
     "AppendReply",
     "Applied",

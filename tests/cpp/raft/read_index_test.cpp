@@ -45,9 +45,11 @@ TEST(RaftReadIndex, WaitsForNoopCommit) {
   const std::uint64_t id = cluster.read(2);
   cluster.run_until_idle();
   EXPECT_FALSE(cluster.reads.contains(id));
+  EXPECT_FALSE(cluster.core(2).is_confirmed_by(node_id(3)));
   cluster.release_writes(3);
   cluster.run_until_idle();
   EXPECT_TRUE(cluster.reads.at(id));
+  EXPECT_TRUE(cluster.core(2).is_confirmed_by(node_id(3)));
 }
 
 TEST(RaftReadIndex, IsolatedLeaderRejectsRead) {
@@ -142,6 +144,33 @@ TEST(RaftReadIndex, LearnersDoNotCount) {
   const std::uint64_t id = cluster.read(1);
   cluster.run_until_idle();
   EXPECT_FALSE(cluster.reads.contains(id));
+}
+
+TEST(RaftReadIndex, FollowerConfirmsOnlyIfItCompletesAQuorum) {
+  for (unsigned voters = 1; voters <= 5; ++voters) {
+    SCOPED_TRACE(voters);
+    Cluster cluster({.voters = voters, .learners = 1});
+    cluster.elect(1);
+    EXPECT_EQ(cluster.core(1).is_confirmed_by(node_id(2)), voters <= 3);
+    EXPECT_EQ(cluster.core(1).is_confirmed_by(node_id(voters + 1)), voters == 1) << "a learner";
+    EXPECT_EQ(cluster.core(1).is_confirmed_by(node_id(9)), voters == 1) << "not a member";
+    EXPECT_FALSE(cluster.core(2).is_confirmed_by(node_id(1))) << "not the leader";
+  }
+}
+
+TEST(RaftReadIndex, FollowerMustCompleteBothHalvesOfAnUncommittedJointConfiguration) {
+  Cluster cluster({.voters = 3, .learners = 1});
+  cluster.elect(1);
+  Configuration joint = cluster.core(1).configuration();
+  joint.members[2].role = MemberRole::kOutgoing;
+  joint.members[3].role = MemberRole::kIncoming;
+  Bytes payload;
+  encode(joint, payload);
+  static_cast<void>(
+      cluster.step(1, Propose{{{EntryKind::kConfiguration, Slice::of(std::move(payload))}}}));
+  EXPECT_TRUE(cluster.core(1).is_confirmed_by(node_id(2)));
+  EXPECT_FALSE(cluster.core(1).is_confirmed_by(node_id(3)));
+  EXPECT_FALSE(cluster.core(1).is_confirmed_by(node_id(4)));
 }
 
 }  // namespace

@@ -101,6 +101,28 @@ TEST(Applying, StopsAfterChangeToUsers) {
   EXPECT_EQ(cluster.state(leader).applied(), before.plus(1));
 }
 
+// No time passes, so the follower cannot learn of the commit from a timer of the leader.
+TEST(FollowerRead, TakesOneRoundTripIfTwoNodesAreAQuorum) {
+  for (const auto& [voters, expected_hops] : {std::pair(3U, 2), std::pair(5U, 4)}) {
+    ReplicaCluster cluster(voters);
+    const std::uint64_t leader = cluster.wait_for_leader();
+    const std::uint64_t follower = cluster.other_than(leader);
+    cluster.run_ms(100);
+    const auto hops = [&](std::uint64_t node, std::uint64_t id) {
+      cluster.iterate(node);
+      int count = 0;
+      for (; count < 10 && !cluster.completions.contains(id); ++count)
+        cluster.run_hop(Duration::zero());
+      return count;
+    };
+    ASSERT_EQ(hops(leader, cluster.submit(leader, {"SET", "k", "new"})), 2);
+    ASSERT_LT(cluster.state(follower).applied(), cluster.state(leader).applied());
+    const auto read = cluster.submit(follower, {"GET", "k"});
+    EXPECT_EQ(hops(follower, read), expected_hops);
+    EXPECT_EQ(cluster.completions.at(read).reply, bulk("new"));
+  }
+}
+
 TEST_F(FollowerReadsTest, OneIndexServesAllReadsOfAnIteration) {
   intercept();
   const auto first = cluster.submit(follower, {"GET", "k"}, 1);
