@@ -119,6 +119,8 @@ void CheckedWal::compact(Index through) {
   const auto lock = acquire_lock();
   Wal& wal = require_open();
   value_or_throw(wal.compact(through));
+  wal.spares().shrink();
+  value_or_throw(wal.spares().remove_obsolete());
   if (wal.base().index > terms_.base().index) terms_.advance_base(wal.base().index);
 }
 

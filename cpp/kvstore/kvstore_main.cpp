@@ -72,6 +72,17 @@ Status report_ready(const server::Server& node, const kvstore::CliOptions& optio
 }
 
 #ifdef KVCLUSTER_TCMALLOC
+// tcmalloc holds the lock of its page heap during a release, and a checkpoint frees hundreds of
+// megabytes. The pauses let the other threads allocate.
+void release_in_portions(std::size_t bytes) {
+  constexpr std::size_t kPortionBytes = 1U << 20U;  // takes about 0.5 ms
+  constexpr std::chrono::microseconds kPause{100};  // enough for a waiting thread to wake up
+  for (std::size_t done = 0; done < bytes; done += kPortionBytes) {
+    MallocExtension::instance()->ReleaseToSystem(std::min(bytes - done, kPortionBytes));
+    std::this_thread::sleep_for(kPause);
+  }
+}
+
 // By default tcmalloc keeps freed pages, so the process would stay at its peak size. Releasing all
 // of them would make every batch fault its buffers in again.
 void release_free_memory(const std::stop_token& stop, std::size_t reserve_bytes) {
@@ -87,7 +98,7 @@ void release_free_memory(const std::stop_token& stop, std::size_t reserve_bytes)
   while (!stopped.wait_for(lock, stop, interval, [&stop] { return stop.stop_requested(); })) {
     std::size_t free_bytes = 0;
     allocator.GetNumericProperty("tcmalloc.pageheap_free_bytes", &free_bytes);
-    if (free_bytes > reserve_bytes) allocator.ReleaseToSystem(free_bytes - reserve_bytes);
+    if (free_bytes > reserve_bytes) release_in_portions(free_bytes - reserve_bytes);
     const bool is_large = free_bytes > kLargeExcessFactor * reserve_bytes;
     interval = is_large ? kShortInterval : std::min(interval + kShortInterval, kInterval);
   }

@@ -1,5 +1,6 @@
 #include "node/log_writer.hpp"
 
+#include <algorithm>
 #include <utility>
 #include <variant>
 
@@ -78,8 +79,12 @@ void LogWriter::record_sync(Duration elapsed) {
   ++counters_.syncs;
   counters_.sync_time += elapsed;
   average_sync_ = (7 * average_sync_ + elapsed) / 8;
-  if (elapsed / kStallFactor > inline_sync_) backoff_until_ = machine_.now() + kStallBackoff;
+  if (elapsed / kStallFactor > inline_sync_) back_off(kStallBackoff);
   mark_due_ = true;
+}
+
+void LogWriter::back_off(Duration duration) {
+  backoff_until_ = std::max(backoff_until_, machine_.now() + duration);
 }
 
 Status LogWriter::compact(Index through) {

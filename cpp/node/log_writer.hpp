@@ -4,6 +4,7 @@
 // The event loop writes and syncs a small batch inline, which saves a single client two thread
 // switches. The writer thread takes the batch instead if the thread is already busy, or if the sync
 // might block reads and heartbeats: the disk is slow, has stalled recently, or has other work.
+// Even a fast disk stalls at times, so the thread also takes it while other clients are reading.
 //
 // Thread-safety: none.
 #pragma once
@@ -64,6 +65,10 @@ class LogWriter {
   static constexpr int kStallFactor = 40;
   static constexpr Duration kStallBackoff = std::chrono::seconds(10);
 
+  // Inline writes are disabled for this long after a read that they could have delayed. Rare reads,
+  // such as health checks, then cost a single writer little.
+  static constexpr Duration kReadBackoff = std::chrono::milliseconds(20);
+
   // `wal`, `workers` and `machine` must outlive this object.
   LogWriter(storage::Wal& wal, Workers& workers, const Machine& machine, const Options& options)
       : wal_(wal),
@@ -73,9 +78,11 @@ class LogWriter {
         order_(options.inline_entries, options.inline_bytes),
         file_bytes_(wal.file_bytes()) {}
 
-  // Submits the batches of one iteration, in order. `disk_busy` is true while a checkpoint is using
+  // Submits the batches of one iteration, in order. `disk_busy` is true while the worker is using
   // the disk.
   [[nodiscard]] Status start(std::vector<raft::PersistBatch> batches, bool disk_busy = false);
+  // Reports a read by a client other than the one that is writing.
+  void on_concurrent_read() { back_off(kReadBackoff); }
   // Writes and syncs the inline batches. Call it after the iteration's messages were sent. Returns
   // the sequence number of the newest durable batch, or 0 if that has not advanced.
   [[nodiscard]] Result<std::uint64_t> finish();
@@ -99,6 +106,7 @@ class LogWriter {
  private:
   [[nodiscard]] Status queue(std::vector<raft::PersistBatch> batches);
   void record_sync(Duration elapsed);
+  void back_off(Duration duration);
 
   storage::Wal& wal_;
   Workers& workers_;

@@ -65,7 +65,7 @@ replica::Output ReplicaRunner::propose() {
   // Both calls get the same time. submit() may evaluate long reads, and no timer may expire before
   // the peers' messages have been read.
   const Instant begin = now();
-  if (!ports_.clients.batch().empty()) replica_.submit(begin, ports_.clients.batch());
+  if (!ports_.clients.batch().empty()) submit(begin, ports_.clients.batch());
   replica::Output out = replica_.end_iteration(begin, wall);
   if (out.clock_jump > Duration{}) {
     ports_.log.warn(fmt::format("the wall clock jumped forward, so all TTLs have advanced by {} s. "
@@ -77,10 +77,20 @@ replica::Output ReplicaRunner::propose() {
   return out;
 }
 
+void ReplicaRunner::submit(Instant begin, replica::RequestBatch& batch) {
+  bool has_concurrent_read = false;
+  for (const replica::RequestBatch::Item& item : batch.items()) {
+    if (item.mode == replica::RequestBatch::Mode::kWrite) last_writer_ = item.connection;
+    has_concurrent_read |= item.connection != last_writer_;
+  }
+  if (has_concurrent_read) log_.on_concurrent_read();
+  replica_.submit(begin, batch);
+}
+
 Result<bool> ReplicaRunner::dispatch(replica::Output& out) {
   const raft::Core& core = replica_.core();
   KV_TRY(store_.set_level(core.configuration().level));
-  KV_TRY(log_.start(std::move(out.persist), checkpoints_.uses_disk()));
+  KV_TRY(log_.start(std::move(out.persist), checkpoints_.delays_syncs()));
   const bool returned = send(out.messages);
   for (replica::Completion& completion : out.completions) {
     ports_.clients.complete(std::move(completion));
@@ -101,6 +111,8 @@ Result<bool> ReplicaRunner::dispatch(replica::Output& out) {
 bool ReplicaRunner::send(std::vector<replica::Outgoing>& messages) {
   bool returned = false;
   for (replica::Outgoing& outgoing : messages) {
+    if (std::holds_alternative<replica::ReadIndexReply>(outgoing.message))
+      log_.on_concurrent_read();
     const auto* const forward = replica::as_forward(outgoing.message);
     const std::uint64_t forward_id = forward != nullptr ? forward->id : 0;
     // A small command must not overtake a large one that did not fit into the link's buffer.

@@ -45,6 +45,7 @@ class ReplicaRunner {
   [[nodiscard]] CheckpointScheduler& checkpoints() { return checkpoints_; }
 
  private:
+  void submit(Instant begin, replica::RequestBatch& batch);
   // Returns true if a forwarded command could not be sent and was returned to the replica.
   [[nodiscard]] bool send(std::vector<replica::Outgoing>& messages);
   [[nodiscard]] Instant now() const { return ports_.machine.now(); }
@@ -57,6 +58,7 @@ class ReplicaRunner {
   std::uint64_t replay_bytes_;  // size of the recovered log after the checkpoint
   replica::Replica replica_;
   CheckpointScheduler checkpoints_;
+  std::uint64_t last_writer_ = 0;  // the connection of the latest write
 };
 
 }  // namespace kvcluster::node

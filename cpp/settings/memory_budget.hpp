@@ -16,8 +16,8 @@ struct MemoryBudget {
 
   std::size_t total_bytes;
 
-  // The pages that one checkpoint modifies. A random write dirties a whole page, so this share
-  // determines the write amplification.
+  // The pages that one checkpoint modifies, most of which are in the page cache. A random write
+  // dirties a whole page, so this share determines the write amplification.
   std::size_t dirty_page_bytes = std::min(total_bytes / 2, kLmdbSpillBytes);
   // Applied log entries. Older ones are read from the WAL.
   std::size_t log_cache_bytes = std::min(total_bytes / 128, 8 * kMiB);

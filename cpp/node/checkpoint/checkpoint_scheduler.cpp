@@ -12,7 +12,7 @@
 namespace kvcluster::node {
 namespace {
 
-// An idle node checkpoints and compacts after this long.
+// An idle node checkpoints, compacts and deletes its extra WAL segments after this long.
 constexpr auto kIdleCheckpointAfter = std::chrono::seconds(5);
 // A leader transfers leadership after writes have waited this long for one job.
 constexpr auto kMaxWriteStall = std::chrono::seconds(10);
@@ -90,7 +90,9 @@ Status CheckpointScheduler::maintain(Instant now) {
     request();
   }
   KV_TRY(release_held_files());
-  checkpointing_.request_if_idle_or_full(now, idle_time(now) >= kIdleCheckpointAfter);
+  const bool is_idle = idle_time(now) >= kIdleCheckpointAfter;
+  KV_TRY(disposal_.remove_segments(node_.store.wal().spares(), is_idle));
+  checkpointing_.request_if_idle_or_full(now, is_idle);
   return compaction_due(now) ? compaction_.begin(now) : Status();
 }
 
@@ -101,6 +103,7 @@ Status CheckpointScheduler::handle_report(Instant now, CheckpointerReport report
       [&](FileCompacted& compacted) { return compaction_.on_compacted(now, compacted); },
       [&](Scrubbed& scrubbed) { return scrubbing_.on_scrubbed(now, scrubbed); },
       [&](BackupChunkRead& chunk) { return backups_.on_chunk_read(now, std::move(chunk)); },
+      [&](SegmentsRemoved& removed) { return disposal_.on_segments_removed(removed); },
       [&](Disposed& disposed) {
         disposal_.on_disposed(disposed);
         return Status();

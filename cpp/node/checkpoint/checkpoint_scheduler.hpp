@@ -65,6 +65,8 @@ class CheckpointScheduler {
   [[nodiscard]] bool apply_must_wait() const { return policy().at_limit(checkpointing_.load()); }
   // Whether a checkpoint file is being written or deleted.
   [[nodiscard]] bool uses_disk() const { return policy().in_progress() || compacting(); }
+  // Whether the worker's jobs may delay a sync of the WAL.
+  [[nodiscard]] bool delays_syncs() const { return uses_disk() || disposal_.removes_segments(); }
   // Whether a second checkpoint file exists: the new copy, or the old file until it is deleted.
   [[nodiscard]] bool compacting() const {
     return compaction_.in_progress() || disposal_.is_deleting();

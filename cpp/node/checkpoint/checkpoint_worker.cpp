@@ -28,6 +28,10 @@ CheckpointWorker::OptionalReport CheckpointWorker::run(PreallocateSpare /*spare*
   return SparePreallocated{store_.wal().spares().preallocate(may_preallocate_)};
 }
 
+CheckpointWorker::OptionalReport CheckpointWorker::run(RemoveSegments /*job*/) {
+  return SegmentsRemoved{store_.wal().spares().remove_obsolete()};
+}
+
 CheckpointWorker::OptionalReport CheckpointWorker::run(CompactFile /*job*/) {
   if (incoming_) return FileCompacted{fail(ErrorCode::kBusy, "a snapshot is being received")};
   return FileCompacted{store_.compact_checkpoint()};

@@ -28,6 +28,8 @@ struct Dispose {
 };
 // Preallocates a spare WAL segment (storage/wal/spare_segments.hpp).
 struct PreallocateSpare {};
+// Deletes the retired WAL segments that will not be reused.
+struct RemoveSegments {};
 // Copies the live records to a new checkpoint file.
 struct CompactFile {};
 // Verifies the next part of the checkpoint against its state checksum (the scrub). Starts from the
@@ -51,9 +53,9 @@ struct BackupRead {
 struct EndBackup {
   std::uint64_t backup = 0;
 };
-using CheckpointerJob =
-    std::variant<storage::CheckpointJob, Dispose, PreallocateSpare, CompactFile, ScrubStep,
-                 raft::SnapshotRead, raft::SnapshotStore, EndSnapshotReads, BackupRead, EndBackup>;
+using CheckpointerJob = std::variant<storage::CheckpointJob, Dispose, PreallocateSpare,
+                                     RemoveSegments, CompactFile, ScrubStep, raft::SnapshotRead,
+                                     raft::SnapshotStore, EndSnapshotReads, BackupRead, EndBackup>;
 
 // --- reports
 
@@ -66,6 +68,9 @@ struct Disposed {
   std::uint64_t file_bytes = 0;
 };
 struct SparePreallocated {
+  Status status;
+};
+struct SegmentsRemoved {
   Status status;
 };
 struct FileCompacted {
@@ -96,9 +101,9 @@ struct BackupChunkRead {
   Slice data{};                         // empty at the end of the stream
   std::optional<Error> error{};
 };
-using CheckpointerReport =
-    std::variant<CheckpointWritten, Disposed, SparePreallocated, FileCompacted, Scrubbed,
-                 SnapshotChunkRead, SnapshotReadFailed, SnapshotChunkStored, BackupChunkRead>;
+using CheckpointerReport = std::variant<CheckpointWritten, Disposed, SparePreallocated,
+                                        SegmentsRemoved, FileCompacted, Scrubbed, SnapshotChunkRead,
+                                        SnapshotReadFailed, SnapshotChunkStored, BackupChunkRead>;
 
 // Returns true for errors that are fatal for the node when they appear in a report.
 [[nodiscard]] inline bool is_disk_failure(const Error& error) {
@@ -121,6 +126,7 @@ class CheckpointWorker {
   [[nodiscard]] OptionalReport run(storage::CheckpointJob job);
   [[nodiscard]] OptionalReport run(Dispose old);
   [[nodiscard]] OptionalReport run(PreallocateSpare spare);
+  [[nodiscard]] OptionalReport run(RemoveSegments job);
   [[nodiscard]] OptionalReport run(CompactFile job);
   [[nodiscard]] OptionalReport run(ScrubStep step);
   [[nodiscard]] OptionalReport run(const raft::SnapshotRead& read);

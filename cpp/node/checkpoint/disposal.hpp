@@ -1,6 +1,6 @@
-// Frees the memtables and checkpoint files that a checkpoint, compaction or snapshot has replaced.
-// That is too slow for the event loop, so the worker does it. A file that a backup or an outgoing
-// snapshot still reads is held here until its readers have finished or were aborted.
+// Frees the memtables, checkpoint files and WAL segments that a checkpoint, compaction or snapshot
+// has replaced. That is too slow for the event loop, so the worker does it. A file that a backup or
+// an outgoing snapshot still reads is held here until its readers have finished or were aborted.
 #pragma once
 
 #include <algorithm>
@@ -41,6 +41,18 @@ class Disposal {
     deleting_bytes_ -= disposed.file_bytes;
   }
 
+  [[nodiscard]] Status remove_segments(storage::SpareSegments& spares, bool is_idle) {
+    if (is_idle) spares.shrink();
+    if (removes_segments_ || !spares.has_obsolete()) return {};
+    removes_segments_ = true;
+    return workers_.submit_job(RemoveSegments{});
+  }
+  [[nodiscard]] Status on_segments_removed(const SegmentsRemoved& removed) {
+    removes_segments_ = false;
+    return removed.status;
+  }
+
+  [[nodiscard]] bool removes_segments() const { return removes_segments_; }
   [[nodiscard]] bool is_deleting() const { return deleting_bytes_ > 0; }
   [[nodiscard]] bool holds_files() const { return !held_.empty(); }
   [[nodiscard]] bool has_readers() const { return std::ranges::any_of(held_, is_read); }
@@ -60,6 +72,7 @@ class Disposal {
   Workers& workers_;
   std::vector<storage::OldLayers> held_;
   std::uint64_t deleting_bytes_ = 0;  // size of the files in the worker's queue
+  bool removes_segments_ = false;
 };
 
 }  // namespace kvcluster::node

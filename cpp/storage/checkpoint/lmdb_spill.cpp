@@ -1,8 +1,10 @@
 #include "storage/checkpoint/lmdb_spill.hpp"
 
+#include <fcntl.h>
 #include <lmdb.h>
 
 #include <array>
+#include <cerrno>
 #include <cstddef>
 #include <cstdlib>
 #include <cstring>
@@ -29,6 +31,16 @@ int spill_dirty_pages(MDB_txn* transaction) {
   if (rc == 0) rc = ::mdb_cursor_put(cursor, &key, items.data(), MDB_MULTIPLE | MDB_NODUPDATA);
   ::mdb_cursor_close(cursor);
   return rc == 0 || rc == MDB_KEYEXIST ? ::mdb_drop(transaction, database, /*del=*/1) : rc;
+}
+
+int start_writeback(MDB_txn* transaction) {
+  int file = -1;
+  if (const int rc = ::mdb_env_get_fd(::mdb_txn_env(transaction), &file); rc != 0) return rc;
+  if (::sync_file_range(file, 0, 0, SYNC_FILE_RANGE_WAIT_BEFORE | SYNC_FILE_RANGE_WRITE) == 0)
+    return 0;
+  // Some sandboxes lack the call. A write error must count, because the kernel reports it only
+  // once.
+  return errno == ENOSYS || errno == EPERM ? 0 : errno;
 }
 
 // The API does not expose the list, so this function relies on the layout of that one release. The

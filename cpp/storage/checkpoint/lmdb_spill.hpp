@@ -14,6 +14,11 @@ namespace kvcluster::storage {
 // Requires: the environment has an unused database handle.
 [[nodiscard]] int spill_dirty_pages(MDB_txn* transaction);
 
+// Starts to write the spilled pages to the disk, after waiting for those of the previous call.
+// Otherwise the commit would write all pages at once, and syncs of the WAL would queue behind them.
+// Makes nothing durable. Returns an LMDB error code.
+[[nodiscard]] int start_writeback(MDB_txn* transaction);
+
 // Frees the list of spilled pages, which takes 1 MiB and which LMDB 0.9.24 leaks (ITS#9155). Does
 // nothing with other versions.
 // Requires: this write transaction has just ended, and the next one has not begun.

@@ -342,7 +342,8 @@ class LmdbWriter final : public TreeWriter {
     dirty_bytes_ += bytes;
     if (dirty_bytes_ <= max_dirty_bytes_) return {};
     dirty_bytes_ = bytes;
-    return check(run_write([&] { return spill_dirty_pages(transaction_); }));
+    KV_TRY(check(run_write([&] { return spill_dirty_pages(transaction_); })));
+    return check(start_writeback(transaction_));
   }
   void add_to_sums(std::uint8_t space, std::uint64_t checksum) {
     checksum_sum_ += checksum;

@@ -30,7 +30,11 @@ Status SpareSegments::adopt(const std::string& name) {
   return {};
 }
 
-void SpareSegments::add_recycled(std::string name) { add({std::move(name), true}); }
+void SpareSegments::add_retired(std::string name, std::uint64_t bytes) {
+  if (bytes == segment_bytes_) return add({std::move(name), true});
+  const std::scoped_lock lock(mutex_);
+  obsolete_.push_back({std::move(name), bytes});
+}
 
 void SpareSegments::add(Spare spare) {
   const std::scoped_lock lock(mutex_);
@@ -89,9 +93,40 @@ std::optional<SpareSegments::Spare> SpareSegments::take() {
   return spare;
 }
 
+void SpareSegments::shrink() {
+  const std::scoped_lock lock(mutex_);
+  for (; spares_.size() > max_spares_; spares_.pop_back())
+    obsolete_.push_back({std::move(spares_.back().name), segment_bytes_});
+}
+
+bool SpareSegments::has_obsolete() const {
+  const std::scoped_lock lock(mutex_);
+  return !obsolete_.empty();
+}
+
+std::optional<SpareSegments::Obsolete> SpareSegments::take_obsolete() {
+  const std::scoped_lock lock(mutex_);
+  if (obsolete_.empty()) return std::nullopt;
+  Obsolete file = std::move(obsolete_.back());
+  obsolete_.pop_back();
+  return file;
+}
+
+Status SpareSegments::remove_obsolete() {
+  while (const auto file = take_obsolete()) KV_TRY(disk_.remove(file->name));
+  return {};
+}
+
 Status SpareSegments::remove_all() {
   while (const auto spare = take()) KV_TRY(disk_.remove(spare->name));
-  return {};
+  return remove_obsolete();
+}
+
+std::uint64_t SpareSegments::file_bytes() const {
+  const std::scoped_lock lock(mutex_);
+  std::uint64_t bytes = spares_.size() * segment_bytes_;
+  for (const Obsolete& file : obsolete_) bytes += file.bytes;
+  return bytes;
 }
 
 std::size_t SpareSegments::count() const {

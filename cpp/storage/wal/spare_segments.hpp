@@ -4,8 +4,11 @@
 // Growing a segment makes the next sync wait for the file system's journal. All nodes have the same
 // log, so without spares they would all stall at the same entry.
 //
-// Thread-safety: preallocate() may run concurrently with the other methods, which are called by the
-// thread that uses the Wal.
+// Deleting a segment takes tens of milliseconds, so the log hands all retired segments to the pool.
+// It needs as many again before the next checkpoint. The files that are not reused become
+// *obsolete*, and another thread deletes them.
+//
+// Thread-safety: all methods may run concurrently with the thread that uses the Wal.
 #pragma once
 
 #include <cstddef>
@@ -28,15 +31,16 @@ class SpareSegments {
     bool recycled = false;  // true if it contains stale records
   };
 
-  // Keeps up to `max_spares` files of `segment_bytes` each. `disk` must outlive this object.
+  // An idle log keeps up to `max_spares` files of `segment_bytes` each. `disk` must outlive this
+  // object.
   SpareSegments(Disk& disk, std::uint64_t segment_bytes, std::size_t max_spares)
       : disk_(disk), segment_bytes_(segment_bytes), max_spares_(max_spares) {}
 
   // Adds a file left by a previous process to the pool, or deletes it if it is unusable or not
   // needed.
   [[nodiscard]] Status adopt(const std::string& name);
-  // Adds a retired, full-size segment to the pool.
-  void add_recycled(std::string name);
+  // Adds a retired segment, even if the pool is full. It is obsolete unless it has the full size.
+  void add_retired(std::string name, std::uint64_t bytes);
   // Creates and syncs one zero-filled spare unless the pool is full. Polls `should_continue` every
   // few milliseconds and returns success early if it is false. The next call resumes the work.
   // Calls must not overlap.
@@ -45,13 +49,25 @@ class SpareSegments {
 
   // Removes a spare from the pool and returns it, or nullopt if the pool is empty.
   [[nodiscard]] std::optional<Spare> take();
-  // Deletes all spare segments to free disk space.
+  // Makes the spares beyond `max_spares` obsolete.
+  void shrink();
+  [[nodiscard]] bool has_obsolete() const;
+  [[nodiscard]] Status remove_obsolete();
+  // Deletes all spare and obsolete segments to free disk space.
   [[nodiscard]] Status remove_all();
   [[nodiscard]] std::size_t count() const;
+  // The size of all spare and obsolete segments.
+  [[nodiscard]] std::uint64_t file_bytes() const;
   [[nodiscard]] bool full() const { return count() >= max_spares_; }
 
  private:
+  struct Obsolete {
+    std::string name;
+    std::uint64_t bytes = 0;
+  };
+
   void add(Spare spare);
+  [[nodiscard]] std::optional<Obsolete> take_obsolete();
   [[nodiscard]] Result<std::string> unused_name() const;
   [[nodiscard]] Status fill(const std::function<bool()>& should_continue);
 
@@ -60,7 +76,8 @@ class SpareSegments {
   std::size_t max_spares_;
   std::uint64_t filled_ = 0;  // bytes written to the partial file; used only by preallocate()
   mutable std::mutex mutex_;
-  std::vector<Spare> spares_;  // guarded by mutex_
+  std::vector<Spare> spares_;       // guarded by mutex_
+  std::vector<Obsolete> obsolete_;  // guarded by mutex_
 };
 
 }  // namespace kvcluster::storage

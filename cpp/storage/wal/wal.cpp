@@ -236,7 +236,11 @@ Status Wal::compact(Index through) {
   if (poisoned_) return std::unexpected(*poisoned_);
   const std::uint64_t oldest = segments_.front().sequence;
   compacted_ = std::max(compacted_, through);
-  while (segments_.size() > 1 && segments_.front().max_index <= compacted_) KV_TRY(retire_oldest());
+  const auto can_retire = [this] {
+    return segments_.size() > 1 && segments_.front().max_index <= compacted_;
+  };
+  if (can_retire()) spares_.shrink();  // the log has not needed these since the last compaction
+  while (can_retire()) KV_TRY(retire_oldest());
   if (disk_low_) KV_TRY(release_space());
   const Index to = segments_.front().prev.index;
   const bool retired = segments_.front().sequence != oldest;
@@ -245,7 +249,7 @@ Status Wal::compact(Index through) {
 }
 
 std::uint64_t Wal::file_bytes() const {
-  std::uint64_t bytes = spares_.count() * options_.segment_bytes;
+  std::uint64_t bytes = spares_.file_bytes();
   for (const Segment& segment : segments_) bytes += segment.bytes;
   return bytes;
 }

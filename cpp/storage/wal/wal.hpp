@@ -37,7 +37,7 @@ struct WalOptions {
   std::uint64_t segment_bytes = 64U << 20U;
   // The step by which the active segment grows.
   std::uint64_t grow_bytes = 1U << 20U;
-  // The maximum number of spare segments to keep for reuse.
+  // The maximum number of spare segments that an idle log keeps.
   std::size_t spare_segments = 2;
   // The write buffer is flushed without waiting for sync() once it reaches this size.
   std::size_t write_buffer_bytes = 4U << 20U;
@@ -108,7 +108,7 @@ class Wal {
   // Discards all entries and continues after `base`, the end of a snapshot. Durable on return.
   [[nodiscard]] Status reset(raft::EntryId base, const raft::HardState& hard_state);
 
-  // Deletes or recycles the closed segments whose entries are all at or before `through`. If an
+  // Hands the closed segments whose entries are all at or before `through` to spares(). If an
   // earlier call passed a higher index, that index is used instead.
   // Requires: a durable checkpoint includes all entries up to `through`.
   [[nodiscard]] Status compact(Index through);

@@ -123,7 +123,7 @@ Status Wal::retire_oldest() {
   KV_CHECK(segments_.size() > 1, "cannot retire the active segment");
   const Segment oldest = segments_.front();
   const std::string name = segment_name(oldest.sequence);
-  const bool keep = !disk_low_ && oldest.bytes == options_.segment_bytes && !spares_.full();
+  const bool keep = !disk_low_;
   const auto run = [&]() -> Status {
     KV_TRY(keep ? disk_.rename(name, spare_name(oldest.sequence)) : disk_.remove(name));
     return disk_.sync_directory(kWalDirectory);
@@ -131,7 +131,7 @@ Status Wal::retire_oldest() {
   if (auto status = run(); !status) return poison(std::move(status).error());
   reader_.drop_through(oldest.sequence);
   segments_.erase(segments_.begin());
-  if (keep) spares_.add_recycled(spare_name(oldest.sequence));
+  if (keep) spares_.add_retired(spare_name(oldest.sequence), oldest.bytes);
   return {};
 }
 

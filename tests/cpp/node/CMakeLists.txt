@@ -7,6 +7,7 @@ kv_test(node
     damaged_node_test.cpp
     directory_state_test.cpp
     exports_test.cpp
+    inline_sync_test.cpp
     log_writer_test.cpp
     node_directory_test.cpp
     node_test.cpp

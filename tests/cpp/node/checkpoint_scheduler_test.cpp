@@ -26,6 +26,13 @@ class SchedulerTest : public NodeTest {
     save();
     run();
   }
+  void retire_segments() {
+    first().options.replica.raft.retained_log_bytes = 0;
+    first().options.store.wal.grow_bytes = first().options.store.wal.segment_bytes;
+    start();
+    for (int i = 0; i < 8; ++i) call({"SET", "key", Bytes(200'000, 'v')});
+    ASSERT_EQ(save(), kv::Reply::ok());
+  }
   static std::string error_text(const kv::Reply& reply) {
     return std::get<kv::ErrorReply>(reply.value).text;
   }
@@ -53,6 +60,31 @@ TEST_F(SchedulerTest, IdleNodeReleasesFlushedData) {
   call({"FLUSHALL"});
   run(seconds(7));
   EXPECT_LT(first()->store()->table().usage().file_bytes, 10'000U);
+}
+
+TEST_F(SchedulerTest, WorkerDeletesExtraSegmentsOnceTheNodeIsIdle) {
+  const auto files = [&] { return first().disk.list("wal").value(); };
+  retire_segments();
+  run(seconds(1));
+  EXPECT_THAT(files(), SizeIs(8));
+  first().holds_jobs = true;
+  run(seconds(7));
+  EXPECT_THAT(files(), SizeIs(8));
+  EXPECT_TRUE(scheduler().delays_syncs());
+  first().holds_jobs = false;
+  run(seconds(1));
+  EXPECT_THAT(files(), SizeIs(3));
+  EXPECT_FALSE(scheduler().delays_syncs());
+}
+
+TEST_F(SchedulerTest, FailedSegmentDeletionStopsTheNode) {
+  first().edit_report = [](CheckpointerReport& report) {
+    if (auto* const removed = std::get_if<SegmentsRemoved>(&report))
+      removed->status = fail(ErrorCode::kIo, "cannot delete");
+  };
+  retire_segments();
+  run(seconds(7));
+  EXPECT_EQ(failure(), "cannot delete");
 }
 
 TEST_F(SchedulerTest, FailedCompactionIsFatalUnlessSkipped) {

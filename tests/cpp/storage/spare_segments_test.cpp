@@ -42,7 +42,7 @@ TEST(SpareSegments, DistinguishesRecycledSpares) {
   ASSERT_TRUE(disk.make_directory("wal").has_value());
   SpareSegments spares(disk, 8192, 2);
   ASSERT_TRUE(spares.preallocate().has_value());
-  spares.add_recycled("wal/spare-0000000001");
+  spares.add_retired("wal/spare-0000000001", 8192);
   EXPECT_TRUE(spares.take()->recycled);
   EXPECT_FALSE(spares.take()->recycled);
   EXPECT_FALSE(spares.take().has_value());
@@ -74,7 +74,11 @@ TEST(SpareSegments, ConcurrentWithAppendAndCompaction) {
 
   std::atomic<bool> done = false;
   std::thread preallocator([&] {
-    while (!done) ASSERT_TRUE(wal.spares().preallocate().has_value());
+    while (!done) {
+      ASSERT_TRUE(wal.spares().preallocate().has_value());
+      wal.spares().shrink();
+      ASSERT_TRUE(wal.spares().remove_obsolete().has_value());
+    }
   });
   constexpr std::uint64_t kEntries = 600;
   for (std::uint64_t i = 1; i <= kEntries; ++i) {

@@ -175,6 +175,33 @@ TEST_F(WalSpace, LowDiskReleasesSparesAndCompactedSegments) {
   EXPECT_EQ(recovered.hard_state, vote(2, 1));
 }
 
+TEST_F(WalSpace, CompactionLeavesAllDeletionsToTheCaller) {
+  options.grow_bytes = options.segment_bytes;
+  create_and_open();
+  std::uint64_t i = 0;
+  const auto fill = [&](std::size_t segments) {
+    while (wal->segment_count() < segments) write(batch({entry(1, ++i, Bytes(900, 's'))}));
+  };
+  const auto files = [&] { return disk.list("wal").value().size(); };
+  fill(7);
+  write(batch({entry(1, ++i, Bytes(2 * options.segment_bytes, 'l'))}));
+  fill(9);
+  const std::uint64_t bytes = wal->file_bytes();
+  ASSERT_TRUE(wal->compact(Index(i)));
+  EXPECT_EQ(files(), 9U);
+  EXPECT_EQ(wal->file_bytes(), bytes);
+  ASSERT_TRUE(wal->spares().remove_obsolete());
+  EXPECT_EQ(files(), 8U) << "the oversized segment cannot be reused";
+  fill(4);
+  EXPECT_EQ(files(), 8U) << "the other segments are reused";
+  ASSERT_TRUE(wal->compact(Index(i)));
+  ASSERT_TRUE(wal->spares().remove_obsolete());
+  EXPECT_EQ(files(), 6U) << "of the four unused spares, two are kept";
+  open();
+  EXPECT_EQ(files(), 3U);
+  EXPECT_EQ(recovered_indices(), std::vector{i});
+}
+
 TEST_F(WalSpace, RotatesToSpareInsteadOfGrowing) {
   create_and_open();
   ASSERT_TRUE(wal->spares().preallocate().has_value());
