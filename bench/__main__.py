@@ -13,7 +13,7 @@ from pathlib import Path
 
 from rich.console import Console
 
-from bench.experiments import failover, footprint, pipelines, throughput
+from bench.experiments import failover, footprint, latency, pipelines, replicated, throughput
 from bench.machine import describe_run, file_system, is_in_memory
 from bench.options import Options
 from bench.page import PAGE_FILE, Section, update_page
@@ -27,11 +27,13 @@ _WIDTH = 140
 # The section title and the function of each benchmark, in page order.
 BENCHMARKS: dict[str, tuple[str, Callable[[Options], Section]]] = {
     "throughput": (throughput.TITLE, throughput.run),
+    "replicated": (replicated.TITLE, replicated.run),
+    "latency": (latency.TITLE, latency.run),
     "pipelines": (pipelines.TITLE, pipelines.run),
     "failover": (failover.TITLE, failover.run),
     "footprint": (footprint.TITLE, footprint.run),
 }
-_DEFAULT = ("throughput", "pipelines", "failover")
+_DEFAULT = ("throughput", "replicated", "latency", "pipelines", "failover")
 
 
 def _arguments() -> argparse.Namespace:

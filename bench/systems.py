@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import tempfile
 import urllib.request
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, closing, contextmanager
@@ -14,13 +15,15 @@ from typing import Any
 from bench.connection import Connection
 from bench.options import Options
 from kvcluster import LocalCluster
-from tests.campaigns.harness import BUILD, ROOT
+from tests.campaigns.compatibility import comparison
+from tests.campaigns.harness import BUILD, ROOT, HarnessError
 from tests.campaigns.harness.commands import run
-from tests.campaigns.harness.packages import tool
+from tests.campaigns.harness.packages import fetch_conda_program, tool
 from tests.campaigns.harness.processes import Process, free_port, wait_until
-from tests.campaigns.harness.servers import redis_server
+from tests.campaigns.harness.servers import RedisServer, redis_server, send_command
 
 KVCLUSTER, REDIS, ETCD = "kvcluster", "Redis", "etcd"
+REPLICATED_REDIS = "Replicated Redis"
 VALUE_BYTES = 100
 # The timeout that `kvcluster init` sets. An election would spoil a measurement.
 ELECTION_TIMEOUT_MS = (1000, 2000)
@@ -46,6 +49,14 @@ class Servers:
 
     nodes: Callable[[], list[Node]]
     crash: Callable[[], None]
+
+    @contextmanager
+    def stable_nodes(self) -> Iterator[list[Node]]:
+        """Provides the nodes for a measurement. Raises `HarnessError` if the leader changes."""
+        nodes = self.nodes()
+        yield nodes
+        if self.nodes() != nodes:
+            raise HarnessError("the leader changed during a measurement")
 
 
 def _crash(processes: Sequence[Process]) -> None:
@@ -110,15 +121,44 @@ def kvcluster(
         yield Servers(nodes, crash)
 
 
+def current_redis() -> Path:
+    """Installs the Redis that `./dev compat` also uses, and returns its server."""
+    return fetch_conda_program(BUILD / "compatibility", comparison.REDIS)
+
+
 @contextmanager
-def redis(options: Options, *, rewrite_aof: bool = False) -> Iterator[Servers]:
-    flags = ["--appendonly", "yes", "--appendfsync", "always"]
+def redis(
+    options: Options, program: Path | None = None, *, replicas: int = 0, rewrite_aof: bool = False
+) -> Iterator[Servers]:
+    """Runs a primary and its replicas. `program` defaults to the system's Redis."""
+    flags = ["--appendonly", "yes", "--appendfsync", "always", "--repl-diskless-sync-delay", "0"]
     if not rewrite_aof:  # A rewrite would distort a run of a few seconds.
         flags += ["--auto-aof-rewrite-percentage", "0"]
-    with options.directory() as data, redis_server(options=["--dir", str(data), *flags]) as server:
+    with options.directory() as data, ExitStack() as stack:
+
+        def start(*role: str) -> RedisServer:
+            directory = tempfile.mkdtemp(dir=data)
+            return stack.enter_context(redis_server(program, ["--dir", directory, *flags, *role]))
+
+        primary = start()
+        servers = [primary]
+        servers += (start("--replicaof", "127.0.0.1", str(primary.port)) for _ in range(replicas))
+        if replicas:
+            _wait_for_replicas(primary.port, replicas)
         yield Servers(
-            lambda: [Node(server.port, server.process.child.pid)], lambda: _crash([server.process])
+            lambda: [Node(server.port, server.process.child.pid) for server in servers],
+            lambda: _crash([server.process for server in servers]),
         )
+
+
+def _wait_for_replicas(port: int, count: int) -> None:
+    def are_online() -> bool:
+        return send_command(port, "INFO replication").count(b"state=online") == count
+
+    wait_until(are_online, "Redis's replicas", 60)
+    # The primary may hold back its writes for another second, until a replica first reports.
+    with closing(Connection(port)) as connection:
+        connection.run([("SET", "warmup", "v"), ("WAIT", str(count), "0")])
 
 
 @cache

@@ -20,13 +20,12 @@ from bench.page import Section
 from bench.plots import plot_ratios
 from bench.systems import ETCD, KVCLUSTER, REDIS, VALUE_BYTES, Node
 from bench.tables import TableData, rounded, spread
-from tests.campaigns.harness import HarnessError
 from tests.campaigns.harness.servers import redis_version
 
 TITLE = "Throughput"
 
-_KEYS = 100_000
-_QUICK_DIVISOR = 50
+KEYS = 100_000
+QUICK_DIVISOR = 50
 _STORAGE_THREADS = ("wal-writer", "checkpointer")
 # redis-benchmark replaces this with 12 random digits. A value contains it, so that it changes.
 _RANDOM = "__rand_int__"
@@ -58,10 +57,13 @@ class Workload:
     flags: Mapping[str, int] = field(default_factory=dict)
 
 
-WORKLOADS = (
+SET_WORKLOADS = (
     Workload("SET c=1 P=1", _SET, 4000, clients=1, depth=1, etcd_requests=1500),
     Workload("SET c=50 P=1", _SET, 60_000, depth=1, etcd_requests=10_000),
     Workload("SET c=50 P=16", _SET, 320_000),
+)
+WORKLOADS = (
+    *SET_WORKLOADS,
     Workload("SET c=50 P=16, 1 kB", f"SET key:{_RANDOM} {_RANDOM.ljust(1000, 'v')}", 120_000),
     Workload("GET c=50 P=1", _GET, 120_000, depth=1, etcd_requests=20_000),
     Workload("GET c=50 P=1, --lease-reads", _GET, 120_000, depth=1, flags={"lease-reads": True}),
@@ -109,8 +111,8 @@ def _measure(
 
 def _warm_up(workload: Workload, port: int, options: Options) -> Callable[[], Report]:
     """Prepares the data of a RESP server, and returns the load to measure."""
-    divisor = _QUICK_DIVISOR if options.quick else 1
-    requests, keys = workload.requests // divisor, _KEYS // divisor
+    divisor = QUICK_DIVISOR if options.quick else 1
+    requests, keys = workload.requests // divisor, KEYS // divisor
     if workload.command is None:
         return partial(bullmq, port, requests, workload.clients)
     arguments = "-c", workload.clients, "-P", workload.depth, "-r", keys
@@ -123,8 +125,7 @@ def _warm_up(workload: Workload, port: int, options: Options) -> Callable[[], Re
 
 
 def _run_kvcluster(workload: Workload, options: Options) -> Sample:
-    with systems.kvcluster(options, workload.flags) as servers:
-        nodes = servers.nodes()
+    with systems.kvcluster(options, workload.flags) as servers, servers.stable_nodes() as nodes:
 
         def checkpoint() -> None:
             for node in nodes:
@@ -132,10 +133,7 @@ def _run_kvcluster(workload: Workload, options: Options) -> Sample:
                     connection.run([("EXISTS", "key")])  # Waits until all writes are applied.
                     connection.run([("SAVE",)])
 
-        sample = _measure(nodes, _warm_up(workload, nodes[0].port, options), checkpoint)
-        if servers.nodes() != nodes:
-            raise HarnessError(f"the leader changed during {workload.title}")
-        return sample
+        return _measure(nodes, _warm_up(workload, nodes[0].port, options), checkpoint)
 
 
 def _run_redis(workload: Workload, options: Options) -> Sample:
@@ -145,7 +143,7 @@ def _run_redis(workload: Workload, options: Options) -> Sample:
 
 
 def _run_etcd(workload: Workload, options: Options) -> Sample:
-    requests = workload.etcd_requests // (_QUICK_DIVISOR if options.quick else 1)
+    requests = workload.etcd_requests // (QUICK_DIVISOR if options.quick else 1)
     with systems.etcd(options) as servers:
         nodes = servers.nodes()
         port = nodes[0].port
@@ -154,7 +152,7 @@ def _run_etcd(workload: Workload, options: Options) -> Sample:
             systems.etcd_call(port, "kv/put", key=key, value=value)
             arguments = ["range", "key"]
         else:
-            arguments = ["put", f"--key-space-size={_KEYS}", f"--val-size={VALUE_BYTES}"]
+            arguments = ["put", f"--key-space-size={KEYS}", f"--val-size={VALUE_BYTES}"]
         arguments.append(f"--clients={workload.clients}")
         etcd_benchmark(port, requests // 2, *arguments)
         return _measure(nodes, partial(etcd_benchmark, port, requests, *arguments))
@@ -214,7 +212,7 @@ def _method(workloads: Sequence[Workload], options: Options) -> list[str]:
         "limits throughput. The second table has the CPU time per operation of the loop, of all "
         "the leader's threads, and of all nodes.",
         "`redis-benchmark` sends all requests to the leader, over `c` connections with a pipeline "
-        f"depth of `P`. It picks among {_KEYS:,} keys or elements at random. Values have "
+        f"depth of `P`. It picks among {KEYS:,} keys or elements at random. Values have "
         f"{VALUE_BYTES} bytes. `EVAL` runs a rate limiter.",
         "A run sends a fixed number of requests, which takes a few seconds at most "
         "(`bench/experiments/throughput.py`). Writes follow a warmup of half that number. Each "

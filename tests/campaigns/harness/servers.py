@@ -54,8 +54,8 @@ def redis_command(program: Path | None = None) -> list[str]:
     return ["bash", "-c", 'exec -a redis-server "$0" "$@"', str(path)]
 
 
-def redis_version() -> str:
-    return run(*redis_command(), "--version").partition("v=")[2].split()[0]
+def redis_version(program: Path | None = None) -> str:
+    return run(*redis_command(program), "--version").partition("v=")[2].split()[0]
 
 
 @contextmanager

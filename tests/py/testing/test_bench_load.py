@@ -1,0 +1,88 @@
+"""The load generator of the benchmarks measures what it claims to."""
+
+import socket
+import time
+from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
+from pathlib import Path
+from unittest.mock import patch
+
+import pytest
+
+from bench import systems
+from bench.experiments.latency import percentiles_ms
+from bench.load import Load, drive, gets, saturate, sets
+from bench.options import Options
+from tests.campaigns.harness import HarnessError
+from tests.campaigns.harness.resp import Connection
+
+OK, VALUE = b"+OK\r\n", b"$1\r\nv\r\n"
+
+
+@contextmanager
+def server(*replies: bytes, before_reply: Callable[[], None] = lambda: None) -> Iterator[int]:
+    """Answers each batch of one client with the next reply."""
+
+    def serve() -> None:
+        with listener.accept()[0] as connection:
+            for reply in replies:
+                connection.recv(1 << 16)
+                before_reply()
+                connection.sendall(reply)
+
+    with socket.create_server(("127.0.0.1", 0)) as listener, ThreadPoolExecutor() as threads:
+        served = threads.submit(serve)
+        yield listener.getsockname()[1]
+        served.result()
+
+
+def test_a_stall_counts_for_every_request_that_was_due_during_it() -> None:
+    with patch("bench.load.time") as clock:
+        clock.perf_counter.return_value = 0
+
+        def stall() -> None:
+            clock.perf_counter.return_value = 10
+
+        with server(VALUE, VALUE, VALUE, before_reply=stall) as port:
+            assert drive(port, Load(gets(range(3)), [0, 1, 7], clients=1)) == [[10, 9, 3]]
+
+
+def test_a_request_is_neither_sent_nor_timed_before_it_is_due() -> None:
+    start = time.perf_counter()
+    with server(VALUE) as port:
+        [[latency]] = drive(port, Load(gets([0]), [0.1], clients=1))
+    assert 0 <= latency <= time.perf_counter() - start - 0.1
+
+
+@pytest.mark.parametrize(
+    ("reply", "message"),
+    [
+        pytest.param(OK + b":0\r\n", "returned 0", id="no replica"),
+        pytest.param(OK, "closed the connection", id="no reply to WAIT"),
+        pytest.param(b"-OOM\r\n:1\r\n", "OOM", id="error"),
+        pytest.param(b"$-1\r\n:1\r\n", "returned None", id="null"),
+    ],
+)
+def test_a_bad_reply_fails_the_run(reply: bytes, message: str) -> None:
+    with server(reply) as port, pytest.raises(HarnessError, match=message):
+        saturate(port, sets([0], 1, wait=True), clients=1)
+
+
+def test_replicated_redis_syncs_everywhere_and_waits_once_per_batch(tmp_path: Path) -> None:
+    with systems.redis(Options(tmp_path, print), replicas=2) as servers:
+        nodes = servers.nodes()
+        saturate(nodes[0].port, sets(range(10), 1, depth=4, wait=True), clients=2)
+        with Connection(nodes[0].port, encoding="utf-8") as primary:
+            info = primary.call(["INFO", "all"])
+        assert info.count("state=online") == 2
+        assert "cmdstat_wait:calls=4," in info, "three batches, and one call at the start"
+        for node in nodes:
+            with Connection(node.port, encoding="utf-8") as connection:
+                for name, value in ("appendonly", "yes"), ("appendfsync", "always"):
+                    assert connection.call(["CONFIG", "GET", name]) == [name, value]
+
+
+def test_percentiles() -> None:
+    seconds = [ms / 1000 for ms in range(1000, 0, -1)]
+    assert percentiles_ms(seconds, 0.99, 0.999, 1) == "990.0 / 999.0 / 1000.0"
