@@ -151,10 +151,10 @@ class Exporter final : private kv::rdb::Output {
   void write_listpack_check() {
     opcode(Opcode::kAux);
     string("%kvcluster");  // the prefix makes the server log the value
-    string(
-        fmt::format("If the load fails now, this server cannot read a stream in the file. Start "
-                    "kvcluster again, and run `kvcluster export` {} --new-listpacks",
-                    new_listpacks_ ? "without" : "with"));
+    string(fmt::format(
+        "If the load fails now, this server cannot read a stream in the file. Start "
+        "kvcluster again, and follow docs/runbooks/migration.md#6-go-back {} --new-listpacks",
+        new_listpacks_ ? "without" : "with"));
     opcode(Opcode::kExpireMs);
     u64(1);
     u8(kv::rdb::kListOfListpacks);

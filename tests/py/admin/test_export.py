@@ -115,7 +115,7 @@ def test_server_with_the_other_stream_encoding_does_not_start(client: Client, du
         command, cwd=dump.parent, capture_output=True, timeout=HANG_SECONDS, check=False
     )
     assert server.returncode != 0
-    assert b"run `kvcluster export` without --new-listpacks" in server.stdout
+    assert b"migration.md#6-go-back without --new-listpacks" in server.stdout
 
 
 def test_swapped_databases_keep_their_numbers(client: Client, dump: Path) -> None:

@@ -85,9 +85,9 @@ def test_swaps_in_both_directions_keep_every_write(machine: Machine, options: st
 @pytest.mark.parametrize("options", ["", AOF])
 def test_check_of_the_stream_encoding_leaves_no_key(machine: Machine, options: str) -> None:
     assert on_node(machine, options, f"xadd stream 1-1 field {'x' * 16_378}") == "1-1"
-    assert on_redis(machine, options, "keys '*'") == "stream"
-    follow_advice(machine, options)
+    assert "restored into" in kvcluster(machine, "restore dump.rdb --replace")
     assert on_node(machine, options, "keys '*'") == "stream"
+    assert on_redis(machine, options, "keys '*'") == "stream"
 
 
 @pytest.mark.parametrize(("options", "expected"), [("", "1"), (AOF, None)])
