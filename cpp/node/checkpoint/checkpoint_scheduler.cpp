@@ -12,7 +12,7 @@
 namespace kvcluster::node {
 namespace {
 
-// An idle node checkpoints, compacts and deletes its extra WAL segments after this long.
+// An idle node checkpoints and compacts after this long.
 constexpr auto kIdleCheckpointAfter = std::chrono::seconds(5);
 // A leader transfers leadership after writes have waited this long for one job.
 constexpr auto kMaxWriteStall = std::chrono::seconds(10);
@@ -75,7 +75,8 @@ void CheckpointScheduler::process_exports() {
 Status CheckpointScheduler::maintain(Instant now) {
   const std::uint64_t syncs = node_.log.counters().syncs;
   const bool behind = node_.state.applied() < node_.replica.core().commit_index();
-  if (std::exchange(syncs_seen_, syncs) != syncs || behind) last_busy_at_ = now;
+  const bool has_synced = std::exchange(syncs_seen_, syncs) != syncs;
+  if (has_synced || behind) last_busy_at_ = now;
   KV_TRY(preallocation_.begin_if_due(idle_time(now)));
   KV_TRY(scrubbing_.step_if_due(now));
   transfer_leadership_if_stalled(now);
@@ -90,9 +91,9 @@ Status CheckpointScheduler::maintain(Instant now) {
     request();
   }
   KV_TRY(release_held_files());
-  const bool is_idle = idle_time(now) >= kIdleCheckpointAfter;
-  KV_TRY(disposal_.remove_segments(node_.store.wal().spares(), is_idle));
-  checkpointing_.request_if_idle_or_full(now, is_idle);
+  const bool log_is_idle = !has_synced && node_.log.idle();
+  KV_TRY(disposal_.remove_segments(node_.store.wal().spares(), log_is_idle));
+  checkpointing_.request_if_idle_or_full(now, idle_time(now) >= kIdleCheckpointAfter);
   return compaction_due(now) ? compaction_.begin(now) : Status();
 }
 

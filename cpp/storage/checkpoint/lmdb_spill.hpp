@@ -6,6 +6,9 @@
 // container.
 #pragma once
 
+#include <algorithm>
+#include <cstdint>
+
 struct MDB_txn;
 
 namespace kvcluster::storage {
@@ -18,6 +21,27 @@ namespace kvcluster::storage {
 // Otherwise the commit would write all pages at once, and syncs of the WAL would queue behind them.
 // Makes nothing durable. Returns an LMDB error code.
 [[nodiscard]] int start_writeback(MDB_txn* transaction);
+
+// Estimates the size of the pages that were modified since the last writeback. A page for each
+// change would be far too high for small neighboring keys, and every spill costs CPU time.
+class WritebackPortion {
+ public:
+  void add_bytes(std::uint64_t bytes) { bytes_ += bytes; }
+  // Counts a page, unless `record` is within a page of the previous one in memory.
+  void add_change_near(const void* record, std::uint64_t page_bytes) {
+    const auto address = reinterpret_cast<std::uintptr_t>(record);
+    if (std::max(address, previous_) - std::min(address, previous_) >= page_bytes)
+      bytes_ += page_bytes;
+    previous_ = address;
+  }
+  [[nodiscard]] bool is_full() const { return bytes_ >= kMaxBytes; }
+
+ private:
+  static constexpr std::uint64_t kMaxBytes = 4U << 20U;  // an SSD writes this in about 10 ms
+
+  std::uint64_t bytes_ = 0;
+  std::uintptr_t previous_ = 0;
+};
 
 // Frees the list of spilled pages, which takes 1 MiB and which LMDB 0.9.24 leaks (ITS#9155). Does
 // nothing with other versions.

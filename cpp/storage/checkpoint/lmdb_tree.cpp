@@ -329,6 +329,8 @@ class LmdbWriter final : public TreeWriter {
       return fail(ErrorCode::kCorruption,
                   fmt::format("cannot write the checkpoint {}: corrupt record or page", path_));
     }
+    if (const auto& nearest = search.before ? search.before : search.at_or_after)
+      portion_.add_change_near(nearest->key.data(), page_bytes_);
     if (!search.is_match || !search.at_or_after) return false;
     add_to_sums(space, -std::uint64_t{stored_checksum(search.at_or_after->stored)});
     return true;
@@ -340,8 +342,10 @@ class LmdbWriter final : public TreeWriter {
     constexpr std::uint64_t kPagesPerChange = 4;
     const std::uint64_t bytes = value_bytes + kPagesPerChange * page_bytes_;
     dirty_bytes_ += bytes;
-    if (dirty_bytes_ <= max_dirty_bytes_) return {};
+    portion_.add_bytes(value_bytes);
+    if (dirty_bytes_ <= max_dirty_bytes_ && !portion_.is_full()) return {};
     dirty_bytes_ = bytes;
+    portion_ = {};
     KV_TRY(check(run_write([&] { return spill_dirty_pages(transaction_); })));
     return check(start_writeback(transaction_));
   }
@@ -364,6 +368,7 @@ class LmdbWriter final : public TreeWriter {
   std::uint64_t page_bytes_ = 0;
   std::uint64_t dirty_bytes_ = 0;  // estimated, since the last spill
   std::uint64_t max_dirty_bytes_ = UINT64_MAX;
+  WritebackPortion portion_;
 };
 
 class LmdbTree final : public Tree {

@@ -65,10 +65,10 @@ TEST_F(SchedulerTest, IdleNodeReleasesFlushedData) {
 TEST_F(SchedulerTest, WorkerDeletesExtraSegmentsOnceTheNodeIsIdle) {
   const auto files = [&] { return first().disk.list("wal").value(); };
   retire_segments();
-  run(seconds(1));
+  for (int i = 0; i < 10; ++i) call({"SET", "key", "value"});
   EXPECT_THAT(files(), SizeIs(8));
   first().holds_jobs = true;
-  run(seconds(7));
+  run(seconds(1));
   EXPECT_THAT(files(), SizeIs(8));
   EXPECT_TRUE(scheduler().delays_syncs());
   first().holds_jobs = false;
@@ -83,7 +83,7 @@ TEST_F(SchedulerTest, FailedSegmentDeletionStopsTheNode) {
       removed->status = fail(ErrorCode::kIo, "cannot delete");
   };
   retire_segments();
-  run(seconds(7));
+  run(seconds(1));
   EXPECT_EQ(failure(), "cannot delete");
 }
 

@@ -50,6 +50,19 @@ TEST_F(CheckpointMemoryTest, PagesAboveLimitAreWrittenBeforeCommit) {
   EXPECT_LE(held_bytes, limit_bytes);
 }
 
+TEST_F(CheckpointMemoryTest, ScatteredChangesAreWrittenInPortionsButDenseOnesAreNot) {
+  constexpr std::size_t kDataBytes = 16U << 20U;
+  const auto keys = static_cast<int>(kDataBytes / (kPageBytes / 8));
+  for (int i = 0; i < keys; ++i) put(key_of(i), Bytes(kPageBytes / 8, 'v'));
+  checkpoint(meta_at(1));
+  const std::size_t filled_bytes = read_pages().size();
+  auto transaction = WriteTransaction::begin(*store->environment()).value();
+  for (int i = 0; i < 20'000; ++i) ASSERT_TRUE(transaction.put(kv::Space::kPage, key_of(i), "v"));
+  EXPECT_EQ(read_pages().size(), filled_bytes);
+  for (int i = 0; i < keys; i += 7) ASSERT_TRUE(transaction.erase(kv::Space::kData, key_of(i)));
+  EXPECT_GT(read_pages().size(), filled_bytes + kDataBytes / 2);
+}
+
 TEST_F(CheckpointMemoryTest, CrashBeforeCommitLeavesPreviousCheckpoint) {
   for (int i = 0; i < 3; ++i) fill();  // leaves free pages to be reused
   const Contents expected = contents_of(*table);
