@@ -15,7 +15,7 @@ namespace kvcluster::sim {
 enum class FaultKind : std::uint8_t {
   // Network. For the four partitions, `amount` is 0 to drop frames, 1 to delay them, or 2 to also
   // reset the connections.
-  kIsolate,   // partitions `node` from all other nodes
+  kIsolate,   // partitions off `node`, and among more than three nodes also a lower `peer`
   kCutPair,   // partitions `node` from `peer`
   kOneWay,    // blocks traffic from `node` to `peer`
   kRing,      // nodes reach only their neighbors (with three nodes, one link is cut)

@@ -70,7 +70,11 @@ bool Host::send(NodeId to, replica::PeerMessage&& message) {
   const bool sent = !queue_full && world_.network.link_up(id_, peer);
   if (forward) world_.coverage.hit(sent ? Path::kForwarded : Path::kForwardNotSent);
   if (!sent) return false;
-  if (std::holds_alternative<replica::ReadIndexReply>(message)) {
+  if (const auto* request = std::get_if<replica::ReadIndexRequest>(&message)) {
+    world_.invariants.on_read_index_request(id_, request->id);
+  }
+  if (const auto* reply = std::get_if<replica::ReadIndexReply>(&message)) {
+    world_.invariants.on_read_index_reply(peer, reply->id, reply->index);
     world_.coverage.hit(Path::kFollowerRead);
   }
   if (const auto* raft_message = std::get_if<raft::Message>(&message)) {

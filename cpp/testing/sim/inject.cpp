@@ -345,12 +345,14 @@ void Cluster::block_pair(const Fault& fault, std::uint8_t from, std::uint8_t to,
 
 void Cluster::block(const Fault& fault, bool enable) {
   const std::uint8_t count = profile_.nodes;
+  const std::uint8_t second = count > 3 ? std::min(fault.node, fault.peer) : fault.node;
+  const auto is_isolated = [&](std::uint8_t id) { return id == fault.node || id == second; };
   switch (fault.kind) {
     case FaultKind::kIsolate:
-      for (std::uint8_t id = 1; id <= count; ++id) {
-        if (id == fault.node) continue;
-        block_pair(fault, fault.node, id, enable);
-        block_pair(fault, id, fault.node, enable);
+      for (std::uint8_t a = 1; a <= count; ++a) {
+        for (std::uint8_t b = 1; b <= count; ++b) {
+          if (is_isolated(a) != is_isolated(b)) block_pair(fault, a, b, enable);
+        }
       }
       return;
     case FaultKind::kOneWay:

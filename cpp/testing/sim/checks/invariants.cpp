@@ -396,6 +396,14 @@ void Invariants::on_elected(std::uint8_t id, Term term, const raft::Core& core) 
   }
 }
 
+void Invariants::on_read_index_reply(std::uint8_t to, std::uint64_t id, Index index) {
+  if (const Index required = nodes_[to].min_read_indexes[id]; index < required) {
+    report(Check::kLinearizable, to,
+           fmt::format("node {} gets read index {}, but {} was committed before it asked", to,
+                       index.value(), required.value()));
+  }
+}
+
 void Invariants::on_write_acked(std::uint8_t id, Index index) {
   const AppliedEntry& known = applied_[index];
   if (known.first_node == 0) return;  // applied in this iteration and not yet observed

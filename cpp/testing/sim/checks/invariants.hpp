@@ -146,6 +146,12 @@ class Invariants {
   void on_elected(std::uint8_t node, Term term, const raft::Core& core);
   // Called for each outgoing message. Checks that the node votes for one candidate per term.
   void on_send(std::uint8_t node, const raft::Message& message);
+  // Called when a follower asks for a read index, and when a leader sends it one. The index must
+  // cover all entries that were committed when the follower first asked.
+  void on_read_index_request(std::uint8_t node, std::uint64_t id) {
+    nodes_[node].min_read_indexes.try_emplace(id, committed_.index);
+  }
+  void on_read_index_reply(std::uint8_t to, std::uint64_t id, Index index);
   // Called when the write at `index` is acknowledged to a client.
   void on_write_acked(std::uint8_t node, Index index);
 
@@ -195,6 +201,7 @@ class Invariants {
     Index truncated_from;  // lowest index affected by an unsynced truncation
     bool reset_unsynced = false;
     std::uint64_t last_truncation = 0;  // sequence of the last batch with a truncation or reset
+    std::map<std::uint64_t, Index> min_read_indexes;  // by request ID
     bool checksum_corrupt = false;
     bool lost_data = false;
     raft::Incarnation incarnation{};
