@@ -6,8 +6,9 @@
 // container.
 #pragma once
 
-#include <algorithm>
+#include <bit>
 #include <cstdint>
+#include <utility>
 
 struct MDB_txn;
 
@@ -27,12 +28,10 @@ namespace kvcluster::storage {
 class WritebackPortion {
  public:
   void add_bytes(std::uint64_t bytes) { bytes_ += bytes; }
-  // Counts a page, unless `record` is within a page of the previous one in memory.
+  // Counts a page, unless `record` is on the same page of memory as the previous one.
   void add_change_near(const void* record, std::uint64_t page_bytes) {
-    const auto address = reinterpret_cast<std::uintptr_t>(record);
-    if (std::max(address, previous_) - std::min(address, previous_) >= page_bytes)
-      bytes_ += page_bytes;
-    previous_ = address;
+    const std::uintptr_t page = std::bit_cast<std::uintptr_t>(record) / page_bytes;
+    if (std::exchange(page_, page) != page) bytes_ += page_bytes;
   }
   [[nodiscard]] bool is_full() const { return bytes_ >= kMaxBytes; }
 
@@ -40,7 +39,7 @@ class WritebackPortion {
   static constexpr std::uint64_t kMaxBytes = 4U << 20U;  // an SSD writes this in about 10 ms
 
   std::uint64_t bytes_ = 0;
-  std::uintptr_t previous_ = 0;
+  std::uintptr_t page_ = 0;
 };
 
 // Frees the list of spilled pages, which takes 1 MiB and which LMDB 0.9.24 leaks (ITS#9155). Does

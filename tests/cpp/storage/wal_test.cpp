@@ -149,6 +149,7 @@ TEST_F(WalBasics, RecyclesSegments) {
     write(batch({entry(1, i, Bytes(200, 'x'))}));
     if (i % 40 == 0) {
       ASSERT_TRUE(wal->compact(Index(i)).has_value());
+      ASSERT_TRUE(wal->spares().remove_obsolete().has_value());
     }
   }
   const auto names = disk.list("wal");
