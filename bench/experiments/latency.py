@@ -18,15 +18,15 @@ from bench.tables import TableData
 from tests.campaigns.harness.servers import redis_version
 
 TITLE = "Latency at a fixed rate"
-RATE = 10_000
+RATE = 4000  # Low enough for the replicated Redis on two cores.
 
 _CLIENTS = 50
-# The writes log 10 MB a second. By default, a node starts a checkpoint after 341 MiB, and Redis
+# The writes log 8 MB a second. By default, a node starts a checkpoint after 341 MiB, and Redis
 # starts a rewrite after the size of its data. Each therefore does so at least three times.
-_KEYS, _VALUE_BYTES, _SECONDS = 100_000, 2000, 110
+_KEYS, _VALUE_BYTES, _SECONDS = 50_000, 4000, 140
 _QUICK_KEYS, _QUICK_SECONDS = 1000, 1
 _FILL_DEPTH = 500
-_WARMUP_DIVISOR = 11  # Allows 10 s for a checkpoint or rewrite that loading the keys has started.
+_WARMUP_DIVISOR = 14  # Allows 10 s for a checkpoint or rewrite that loading the keys has started.
 
 
 def percentiles_ms(seconds: Sequence[float], *shares: float) -> str:
