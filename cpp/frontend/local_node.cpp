@@ -59,6 +59,7 @@ StorageStatus LocalNode::storage_status() const {
   if (node().replica() != nullptr) {
     storage.log_memory_bytes = node().replica()->core().log_memory_bytes();
     storage.data_bytes = node().replica()->state().keyspace().sizes().total();
+    storage.cold_reads = node().replica()->cold_reads();
     storage.max_data_bytes = node().replica()->max_data_bytes();
     storage.quota_exceeded = node().replica()->quota_error().has_value();
   }

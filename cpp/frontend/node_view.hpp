@@ -43,6 +43,7 @@ struct StorageStatus {
   std::uint64_t log_memory_bytes = 0;  // log entries in memory
   std::uint64_t dirty_page_bytes = 0;  // estimate for the next checkpoint
   std::uint64_t write_stalls = 0;      // checkpoints that writes waited for
+  replica::ColdReads cold_reads;
   Index checkpoint_index;
   std::uint64_t checkpoints = 0;  // since startup
   std::uint64_t snapshots_sent = 0;

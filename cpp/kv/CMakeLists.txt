@@ -90,6 +90,7 @@ kv_layer(kv
     machine/executor.cpp
     machine/history_checksum.cpp
           machine/meta.cpp
+    machine/rehearsal.cpp
     machine/state_machine.cpp
     meter.cpp
     rdb/crc64.cpp

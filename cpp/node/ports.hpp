@@ -32,6 +32,8 @@ class Machine {
   [[nodiscard]] virtual Result<std::uint64_t> free_disk_bytes() const = 0;
   // Returns the number of members that share that file system, including this one.
   [[nodiscard]] virtual std::size_t nodes_on_disk() const { return 1; }
+  // Returns the number of major page faults of the event loop's thread since the last call.
+  [[nodiscard]] virtual std::uint64_t take_page_faults() { return 0; }
 
  protected:
   ~Machine() = default;

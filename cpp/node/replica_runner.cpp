@@ -28,6 +28,11 @@ replica::Options connect_options(replica::Options options, storage::Store& store
   options.log_cache.reader = &store.wal().reader();
   options.writes_must_wait = [checkpoints] { return checkpoints->writes_must_wait(); };
   options.apply_must_wait = [checkpoints] { return checkpoints->apply_must_wait(); };
+  // The program's own pages cause faults too, and are the only cause until there is a checkpoint.
+  options.take_page_faults = [&machine = ports.machine, checkpoints] {
+    const std::uint64_t faults = machine.take_page_faults();
+    return checkpoints->counters().checkpoint_index == Index{} ? 0 : faults;
+  };
   options.has_unread_replies = [&clients](std::uint64_t id) {
     return clients.has_unread_replies(id);
   };

@@ -9,12 +9,14 @@
 
 #include "kv/codec/command_entry.hpp"
 #include "kv/codec/request_format.hpp"
+#include "kv/machine/rehearsal.hpp"
 #include "replica/apply_entry.hpp"
 
 namespace kvcluster::replica {
 namespace {
 
 constexpr std::uint64_t kMaxBatchWork = std::uint64_t{4} << 20U;  // in bytes processed
+constexpr std::size_t kMaxGroupEntries = 256;
 constexpr std::size_t kPrefetchGroup = kv::StateMachine::kPrefetchBatchSize;
 
 // A short request can replay a saved reply of many megabytes. The node of the client builds that
@@ -47,6 +49,8 @@ void Applier::apply_batch(std::size_t max_entries) {
       context_.stopwatch.reset();
     }
     const raft::Entry& entry = batch[i];
+    const bool may_be_cold = context_.prefetcher.is_active() && entry.index > ready_through_;
+    if ((may_be_cold || !group_.waits.empty()) && !request_records()) break;
     if (entry.index <= state.applied()) continue;  // a snapshot covered it
     const bool begins_term = entry.term > state.applied_term();
     Origin* writer = responder_.writer_of(entry);
@@ -63,6 +67,47 @@ void Applier::apply_batch(std::size_t max_entries) {
     queue_.erase(queue_.begin(), queue_.begin() + static_cast<std::ptrdiff_t>(next_));
     next_ = 0;
   }
+}
+
+// The size of an entry stands for what it writes (Executor::end_entry()). A purge ends a group.
+void Applier::start_group() {
+  using kv::Executor;
+  group_.started_at = context_.now;
+  for (const raft::Entry& entry : std::span(queue_).subspan(next_)) {
+    if (group_.waits.size() == kMaxGroupEntries || group_.reclaim_budget >= Executor::kPurgeBudget)
+      break;
+    const bool is_skipped = entry.kind != raft::EntryKind::kCommand;
+    group_.waits.push_back({.is_over = is_skipped});
+    if (is_skipped) continue;
+    const kv::CommandEntry command = kv::decode_command_entry(entry.payload.view()).value();
+    group_.time = std::max(group_.time, command.time);
+    group_.reclaim_budget +=
+        command.is_purge() ? Executor::kPurgeBudget
+                           : Executor::kEntryBudget + 2 * kv::record_cost(command.request.size());
+  }
+}
+
+bool Applier::request_records() {
+  if (group_.waits.empty()) start_group();
+  context_.prefetcher.renew_budget();
+  Instant retry_at = Instant::max();
+  const auto poll = [&](ColdWait& wait, const auto& rehearse) {
+    if (!context_.prefetcher.is_ready(wait, rehearse)) retry_at = std::min(retry_at, wait.retry_at);
+  };
+  const auto entries = std::span(queue_).subspan(next_, group_.waits.size());
+  for (std::size_t i = 0; i < entries.size(); ++i)
+    poll(group_.waits[i], [&](kv::Rehearsal& rehearsal) { rehearse_entry(rehearsal, entries[i]); });
+  poll(group_.reclaim_wait, [&](kv::Rehearsal& rehearsal) {
+    rehearsal.run_reclaim(group_.time, group_.reclaim_budget);
+  });
+  if (retry_at != Instant::max()) {
+    retry_at_ = retry_at;
+    return false;
+  }
+  ready_through_ = entries.back().index;
+  last_wait_ = context_.now - std::exchange(group_, {}).started_at;
+  context_.stopwatch.reset();
+  return true;
 }
 
 void Applier::report_write_stall() {
@@ -101,7 +146,9 @@ kv::Reply Applier::measure_and_apply(const raft::Entry& entry, Origin* writer, b
   const Instant begin = context_.read_clock();
   kv::Reply result = apply_entry(state, entry);
   const auto due = state.expiry_deadline(state.cluster_time());
-  purges_.on_applied(context_.read_clock() - begin, due && *due <= state.cluster_time());
+  // Later entries and reads have waited for its records too.
+  const Duration wait = entry.index == ready_through_ ? last_wait_ : Duration{};
+  purges_.on_applied(wait + (context_.read_clock() - begin), due && *due <= state.cluster_time());
   return result;
 }
 

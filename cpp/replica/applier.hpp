@@ -28,10 +28,12 @@ class Applier {
 
   void enqueue(std::vector<raft::Entry> committed);
   [[nodiscard]] bool empty() const { return queue_.empty(); }
-  // True if replies must be sent, or a checkpoint must finish, before the next entry is applied.
+  [[nodiscard]] bool awaits_disk() const { return context_.now < retry_at_; }
+  // True if replies must be sent, or a checkpoint or a read of the disk must finish, before the
+  // next entry is applied.
   [[nodiscard]] bool is_blocked() const {
     return context_.outbox.reply_bytes() >= context_.options.max_reply_bytes ||
-           context_.options.apply_must_wait();
+           context_.options.apply_must_wait() || awaits_disk();
   }
   // Applies up to `max_entries`. Stops early when blocked, after a change to the users, or after a
   // few milliseconds of work.
@@ -41,6 +43,18 @@ class Applier {
   void report_write_stall();
 
  private:
+  // Consecutive entries whose cold records are read together.
+  struct Group {
+    std::vector<ColdWait> waits;  // one for each entry
+    ColdWait reclaim_wait;        // for the expired keys and garbage that the entries free
+    std::uint64_t reclaim_budget = 0;
+    WallMillis time = 0;
+    Instant started_at{};
+  };
+
+  void start_group();
+  // Returns true if the next entry need not wait for the disk.
+  [[nodiscard]] bool request_records();
   void prefetch(std::span<const raft::Entry> entries) const;
   // Applies the entry. Adds the elapsed time to `writer`, if there is one, or reports it to the
   // PurgeSchedule for a purge entry.
@@ -56,6 +70,10 @@ class Applier {
   PurgeSchedule& purges_;
   std::vector<raft::Entry> queue_;
   std::size_t next_ = 0;  // position in queue_ of the first unapplied entry
+  Group group_;           // starts at next_, and is empty unless it waits
+  Instant retry_at_{};    // of group_
+  Index ready_through_;   // the end of the last group whose wait is over
+  Duration last_wait_{};  // of that group
   std::optional<Instant> next_stall_report_;
 };
 

@@ -2,10 +2,13 @@
 
 #include <absl/cleanup/cleanup.h>
 
+#include <algorithm>
 #include <atomic>
+#include <variant>
 
 #include "base/check.hpp"
 #include "kv/commands/describe_entry.hpp"
+#include "kv/machine/rehearsal.hpp"
 #include "replica/genesis.hpp"
 
 namespace kvcluster::replica {
@@ -52,6 +55,21 @@ kv::Reply apply_entry(kv::StateMachine& state, const raft::Entry& entry, bool ne
   set_current_entry(&entry);
   const absl::Cleanup clear = [] { set_current_entry(nullptr); };
   return dispatch_by_kind(state, entry, needs_reply);
+}
+
+void rehearse_entry(kv::Rehearsal& rehearsal, const raft::Entry& entry) {
+  set_current_entry(&entry);
+  const absl::Cleanup clear = [] { set_current_entry(nullptr); };
+  rehearsal.run_entry(entry.index, kv::decode_command_entry(entry.payload.view()).value());
+}
+
+bool has_valid_commands(const raft::Message& message) {
+  const auto* const append = std::get_if<raft::AppendEntries>(&message.body);
+  if (append == nullptr) return true;
+  return std::ranges::all_of(append->entries, [](const raft::Entry& entry) {
+    return entry.kind != raft::EntryKind::kCommand ||
+           kv::is_valid_command_entry(entry.payload.view());
+  });
 }
 
 const raft::Entry* entry_being_applied() { return current_entry.load(std::memory_order_relaxed); }

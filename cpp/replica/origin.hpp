@@ -19,6 +19,11 @@ struct Origin {
   Duration execution_time{};                // so far
 
   [[nodiscard]] bool is_local() const { return node == kNoNode; }
+  // For a rehearsed request. The time makes it differ from those of other processes.
+  [[nodiscard]] std::uint64_t random_seed() const {
+    return (sequence << 32U) +
+           static_cast<std::uint64_t>(retry_deadline.time_since_epoch().count());
+  }
   // Identifies a connection within the cluster.
   using ConnectionKey = std::pair<std::uint64_t, std::uint64_t>;
   [[nodiscard]] ConnectionKey connection_key() const { return {node.value(), connection}; }

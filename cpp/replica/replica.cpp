@@ -11,9 +11,9 @@
 
 #include "base/check.hpp"
 #include "base/random.hpp"
-#include "kv/codec/command_entry.hpp"
 #include "replica/abandoned_pops.hpp"
 #include "replica/applier.hpp"
+#include "replica/apply_entry.hpp"
 #include "replica/apply_lag.hpp"
 #include "replica/clock/timekeeper.hpp"
 #include "replica/divergence_check.hpp"
@@ -41,17 +41,6 @@ constexpr const char* kDivergedError =
 // Picks a random ID that is far from those of earlier processes and far from overflow.
 std::uint64_t first_message_id(std::uint64_t seed, Instant start) {
   return Random(seed ^ static_cast<std::uint64_t>(start.time_since_epoch().count())).next() >> 1U;
-}
-
-// Commands must be validated before they are appended, because nodes apply log entries without
-// checking them again.
-bool has_valid_commands(const raft::Message& message) {
-  const auto* const append = std::get_if<raft::AppendEntries>(&message.body);
-  if (append == nullptr) return true;
-  return std::ranges::all_of(append->entries, [](const raft::Entry& entry) {
-    return entry.kind != raft::EntryKind::kCommand ||
-           kv::is_valid_command_entry(entry.payload.view());
-  });
 }
 
 std::string too_large(std::size_t bytes) {
@@ -213,7 +202,8 @@ struct Replica::Impl {
   Outbox outbox{sequencer, state};  // only stores the references
   Timeouts timeouts{options, now};
   Stopwatch stopwatch{options.clock};
-  Context context{options, now, core, state, outbox, timeouts, stopwatch};
+  Prefetcher prefetcher{options, now, state};
+  Context context{options, now, core, state, outbox, timeouts, stopwatch, prefetcher};
 
   script::LuaEngine scripts{options.script_cache_bytes, options.subscribers,
                             std::bind_front(&Timekeeper::script_time_us, &timekeeper)};
@@ -277,6 +267,7 @@ void Replica::submit(Instant now, RequestBatch& batch) {
 Output Replica::end_iteration(Instant now, WallMillis wall) {
   Impl& self = impl_->at(now);
   self.timekeeper.set_wall(wall);
+  self.prefetcher.begin_iteration();
   const bool tick_due = self.core.next_deadline() <= now;
   if (tick_due) {
     self.step(raft::Tick{});
@@ -297,16 +288,18 @@ Output Replica::end_iteration(Instant now, WallMillis wall) {
   Output out = self.outbox.take();
   out.clock_jump = clock_jump;
   out.diverged = self.hash_check.status().diverged;
-  out.next_deadline = std::min(
-      {self.core.next_deadline(), self.router.next_deadline(), self.proposer.next_deadline(),
-       self.sequencer.next_deadline(), self.read_index.next_deadline(),
-       self.responder.next_deadline(is_applying), self.timekeeper.next_purge()});
+  out.next_deadline =
+      std::min({self.core.next_deadline(), self.router.next_deadline(),
+                self.proposer.next_deadline(), self.sequencer.next_deadline(),
+                self.read_index.next_deadline(), self.responder.next_deadline(is_applying),
+                self.timekeeper.next_purge(), self.prefetcher.next_deadline()});
   return out;
 }
 
 bool Replica::apply(Instant now) {
   Impl& self = impl_->at(now);
-  if (self.applier.empty() || self.options.apply_must_wait()) return false;
+  if (self.applier.empty() || self.applier.awaits_disk() || self.options.apply_must_wait())
+    return false;
   const std::size_t batch_entries = self.options.apply_batch_entries;
   const auto users = self.state.users();
   do {
@@ -469,6 +462,7 @@ const kv::StateMachine& Replica::state() const { return impl_->state; }
 StateHashStatus Replica::state_hash_status() const { return impl_->hash_check.status(); }
 bool Replica::is_leader() const { return impl_->core.ready(); }
 
+const ColdReads& Replica::cold_reads() const { return impl_->prefetcher.counters(); }
 std::size_t Replica::script_bytes() const { return impl_->scripts.heap_bytes(); }
 
 bool Replica::is_lagging() const {

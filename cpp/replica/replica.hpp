@@ -31,6 +31,7 @@
 #include "kv/state/eviction_policy.hpp"
 #include "kv/subscriber_view.hpp"
 #include "raft/core.hpp"
+#include "replica/cold_wait.hpp"
 #include "replica/disk_space.hpp"
 #include "replica/peer_message.hpp"
 
@@ -70,6 +71,8 @@ struct Options {
   // Called before each entry is applied. Returns true to pause applying, because the changes that
   // are not in a checkpoint have used up their memory budget.
   std::function<bool()> apply_must_wait = [] { return false; };
+  // Returns how often this thread has waited for a page of the checkpoint since the last call.
+  std::function<std::uint64_t()> take_page_faults = [] { return std::uint64_t{0}; };
   // If true, a follower serves reads and forwards writes (--follower-mode proxy). Otherwise both
   // complete with kNotLeader, except for kv::encode_applied_index().
   bool forward_to_leader = true;
@@ -269,6 +272,7 @@ class Replica {
   // On a follower, the result is as recent as its last linearizable read.
   [[nodiscard]] DurableIndices durable_indices() const;
   [[nodiscard]] std::size_t pending_requests() const;
+  [[nodiscard]] const ColdReads& cold_reads() const;
   // The memory used by the cached Lua interpreters.
   [[nodiscard]] std::size_t script_bytes() const;
   // Returns true if this node is the leader and the first entry of its term is committed.

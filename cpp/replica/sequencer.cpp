@@ -42,6 +42,10 @@ bool Sequencer::fits_window(const Connection& connection, const QueuedWrite& wri
          connection.reads[max_reads].origin.sequence > write.origin.sequence;
 }
 
+bool Sequencer::may_start(Connection& connection, const QueuedWrite& write) const {
+  return fits_window(connection, write) && request_records(connection, write.origin.sequence);
+}
+
 void Sequencer::start(Connection& connection, QueuedWrite& write) const {
   KV_CHECK(connection.writes.empty() || connection.writes.back().sequence < write.origin.sequence,
            "the writes of a connection must start in order of arrival");
@@ -54,7 +58,7 @@ void Sequencer::start(Connection& connection, QueuedWrite& write) const {
 bool Sequencer::add_write(QueuedWrite& write) {
   Connection& connection = connections_[write.origin.connection];
   if (connection.held.empty() && connection.writes.empty()) connection.window.on_idle();
-  if (connection.held.empty() && !connection.is_abandoned && fits_window(connection, write)) {
+  if (connection.held.empty() && !connection.is_abandoned && may_start(connection, write)) {
     start(connection, write);
     return true;
   }
@@ -71,7 +75,7 @@ void Sequencer::start_held(std::uint64_t id, Connection& connection,
     next_deadline_ = context_.now;  // a later read may be able to run
   }
   if (connection.held.empty() || context_.options.has_unread_replies(id)) return;
-  while (!connection.held.empty() && fits_window(connection, connection.held.front())) {
+  while (!connection.held.empty() && may_start(connection, connection.held.front())) {
     QueuedWrite& write = started.emplace_back(std::move(connection.held.front()));
     connection.held.pop_front();
     --waiting_;
@@ -224,6 +228,19 @@ bool Sequencer::can_run_first_read(const Connection& connection) const {
                         : read.origin.sequence <= read_index_.confirmed().sequence;
 }
 
+bool Sequencer::request_records(Connection& connection, std::uint64_t before) const {
+  if (!context_.prefetcher.is_active()) return true;
+  std::size_t lookahead = 0;  // counts from the first read that waits
+  for (Read& read : connection.reads) {
+    if (lookahead == 0 ? read.origin.sequence >= before : lookahead > Prefetcher::kLookahead) break;
+    if (!context_.prefetcher.is_request_ready(read.cold_wait, read.request.view(), read.origin) ||
+        lookahead > 0)
+      ++lookahead;
+  }
+  context_.stopwatch.reset();
+  return lookahead == 0;
+}
+
 bool Sequencer::has_budget(std::uint64_t work_before) const {
   return context_.state.work() - work_before < kMaxReadWork &&
          context_.outbox.reply_bytes() < context_.options.max_reply_bytes;
@@ -241,6 +258,7 @@ void Sequencer::run_first_read(Connection& connection, std::optional<WallMillis>
   const bool is_delayed = read.origin.sequence <= connection.delayed.sequence;
   const ReadIndex::Reads confirmed = is_delayed ? connection.delayed : read_index_.confirmed();
   kv::ReadTime time{.estimate = timekeeper_.estimate()};
+  if (read.cold_wait.is_over) time.random_seed = read.origin.random_seed();
   if (next_entry_time) {
     time.expired_by = *next_entry_time;
   } else if (read.min_index) {
@@ -284,6 +302,7 @@ bool Sequencer::run_reads(std::uint64_t id, Connection& connection, std::uint64_
   context_.stopwatch.reset();
   for (std::size_t count = 0; can_run(); ++count) {
     if (!has_budget(work_before)) return false;
+    if (!request_records(connection, reads.front().origin.sequence + 1)) break;
     if (count % kPrefetchedReads == 0 && reads.size() > 1) {
       absl::InlinedVector<BytesView, kPrefetchedReads> requests;
       for (std::size_t i = 0; i < std::min(reads.size(), kPrefetchedReads); ++i)

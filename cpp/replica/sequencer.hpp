@@ -11,6 +11,8 @@
 // the log has caught up with the leader's clock. A read just before a write cannot wait. It uses
 // the timestamp of that write, which is committed and was taken after the read had arrived.
 //
+// A read of a cold record also keeps its place (prefetcher.hpp), and holds the later writes back.
+//
 // Reads pause while their client has unread replies. A read cannot pause once a later write has
 // started, and a write's reply cannot wait at all. A *window* limits the number of such requests
 // (pipeline_window.hpp).
@@ -76,6 +78,7 @@ class Sequencer {
     Slice request;
     std::optional<Index> min_index;
     bool awaits_expiry = false;  // it has met a key that is due
+    ColdWait cold_wait{};
   };
   // A write that has started, until it has failed or this node has applied it.
   struct Write {
@@ -107,6 +110,10 @@ class Sequencer {
   [[nodiscard]] Connection* find(const Origin& origin);
   void activate(std::uint64_t id, Connection& connection);
   [[nodiscard]] static bool fits_window(const Connection& connection, const QueuedWrite& write);
+  [[nodiscard]] bool may_start(Connection& connection, const QueuedWrite& write) const;
+  // Rehearses the reads that are next. Returns false if one that arrived before the sequence number
+  // `before` waits for the disk.
+  [[nodiscard]] bool request_records(Connection& connection, std::uint64_t before) const;
   void start(Connection& connection, QueuedWrite& write) const;
   [[nodiscard]] static Write& find_write(Connection& connection, const Origin& write);
   static void finish(Connection& connection, const Origin& write);

@@ -6,10 +6,12 @@
 
 #include <algorithm>
 #include <asio/post.hpp>
+#include <asio/steady_timer.hpp>
 #include <cerrno>
 #include <chrono>
 #include <cstring>
 #include <filesystem>
+#include <optional>
 #include <utility>
 
 #include "base/check.hpp"
@@ -20,6 +22,7 @@
 #include "server/logging/crash_reporter.hpp"
 #include "server/node_config.hpp"
 #include "server/password_file.hpp"
+#include "server/process_usage.hpp"
 #include "server/watchdog.hpp"
 
 namespace kvcluster::server {
@@ -102,7 +105,9 @@ Result<std::unique_ptr<Driver>> Driver::open(settings::NodeOptions options) {
   auto certificates = Certificates::open(driver->io_, driver->options_, *driver->log_);
   if (!certificates) return std::unexpected(std::move(certificates).error());
   driver->certificates_ = std::move(*certificates);
+  const std::uint64_t faults = major_page_faults();
   KV_TRY(kv::catch_corruption([&] { return driver->node_.open(); }));
+  driver->startup_page_faults_ = major_page_faults() - faults;
   KV_TRY(driver->listen());
   KV_TRY(open_password_history(driver->options_.data_dir, driver->clients_.passwords(),
                                *driver->log_));
@@ -277,6 +282,11 @@ void Driver::wait_and_drain() {
   const Instant until = std::min(
       {node_.next_iteration(), clients_.next_poll(), http_ ? next_http_poll_ : Instant::max()});
   const Duration wait = until - monotonic_now();
+  // run_one_for() rounds up to a millisecond, which is several reads of an SSD. A timer is exact,
+  // but costs system calls.
+  std::optional<asio::steady_timer> exact;
+  if (wait > Duration::zero() && wait < std::chrono::microseconds(400))
+    exact.emplace(io_, wait).async_wait([](std::error_code) {});
   if (wait > Duration::zero() && io_.run_one_for(wait) == 0) return;
   // If the handlers took longer than a heartbeat interval, read the sockets again. Otherwise the
   // election timer could expire while heartbeats are waiting unread.

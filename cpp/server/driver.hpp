@@ -85,6 +85,7 @@ class Driver final : public frontend::LocalNode, node::Machine, node::Observer {
   // node::Machine, node::Observer
   [[nodiscard]] Result<std::uint64_t> free_disk_bytes() const override;
   [[nodiscard]] std::size_t nodes_on_disk() const override { return nodes_on_disk_; }
+  [[nodiscard]] std::uint64_t take_page_faults() override;
   void on_replica_start(const raft::Restored& restored) override;
   void on_trace(const std::vector<raft::Trace>& trace, const raft::Core& core) override;
   void on_iteration(const replica::Replica& replica) override;
@@ -105,6 +106,8 @@ class Driver final : public frontend::LocalNode, node::Machine, node::Observer {
 
   settings::NodeOptions options_;
   std::size_t nodes_on_disk_ = 1;
+  std::uint64_t page_faults_ = 0;          // at the last take_page_faults()
+  std::uint64_t startup_page_faults_ = 0;  // on another thread; they reveal a cold checkpoint
   std::shared_ptr<NodeLog> log_;
   ElectionLog election_log_;
 

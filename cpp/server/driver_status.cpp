@@ -2,6 +2,8 @@
 #include <fmt/format.h>
 #include <openssl/rand.h>
 
+#include <utility>
+
 #include "base/check.hpp"
 #include "server/clock.hpp"
 #include "server/driver.hpp"
@@ -66,6 +68,11 @@ Bytes Driver::random_bytes(std::size_t count) {
   KV_CHECK(::RAND_bytes(random.data(), static_cast<int>(count)) == 1,
            "OpenSSL failed to generate random bytes");
   return {random.begin(), random.end()};
+}
+
+std::uint64_t Driver::take_page_faults() {
+  const std::uint64_t before = std::exchange(page_faults_, major_page_faults());
+  return page_faults_ - before + std::exchange(startup_page_faults_, 0);
 }
 
 }  // namespace kvcluster::server

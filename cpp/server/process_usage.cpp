@@ -55,4 +55,10 @@ frontend::ProcessUsage read_process_usage() {
       .operating_system = fmt::format("{} {} {}", system.sysname, system.release, system.machine)};
 }
 
+std::uint64_t major_page_faults() {
+  rusage usage{};
+  ::getrusage(RUSAGE_THREAD, &usage);
+  return static_cast<std::uint64_t>(usage.ru_majflt);
+}
+
 }  // namespace kvcluster::server

@@ -26,6 +26,11 @@ bool BlockedWrite::can_skip_probe(const std::vector<kv::AwaitedKey>& keys) const
   // XREADGROUP creates its consumer and resets the idle time even if it has to wait.
   if (keys.front().type == kv::RecordType::kStream) return true;
   if (is_pop_ && context_.pops.is_stopping()) return false;
+  // A probe waits for a cold key without blocking the event loop.
+  const auto is_in_memory = [state = context_.view.state()](const kv::AwaitedKey& key) {
+    return state != nullptr && state->keyspace().request(key.database, key.key);
+  };
+  if (!std::ranges::all_of(keys, is_in_memory)) return false;
   const auto has_spare_element = [&view = context_.view,
                                   &waits = context_.key_waits](const kv::AwaitedKey& key) {
     const std::uint64_t available = available_elements(view.state(), key);

@@ -42,6 +42,10 @@ MetricValue storage(const Source& source) {
   return value(source.status.storage.*Field);
 }
 template <auto Field>
+MetricValue cold_reads(const Source& source) {
+  return value(source.status.storage.cold_reads.*Field);
+}
+template <auto Field>
 MetricValue keyspace(const Source& source) {
   const kv::StateMachine* const state = source.parts.view.state();
   return value(state == nullptr ? std::uint64_t{0} : state->counters().*Field);
@@ -201,6 +205,17 @@ constexpr Metric kMetrics[] =
         {"write_stalls_total", kCounter,
          "Checkpoints that writes had to wait for. More memory reduces them.",
          storage<&StorageStatus::write_stalls>, Alias{"memory", "write_stalls"}, Alias{}},
+        {"cold_reads_total", kCounter,
+         "Requests and log entries that waited for data from the disk.",
+         cold_reads<&replica::ColdReads::waits>, Alias{"memory", "cold_reads"},
+         Alias{"storage", "cold_reads"}},
+        {"cold_read_wait_seconds_total", kCounter, "Sum of the times that cold reads waited.",
+         cold_reads<&replica::ColdReads::wait_time>, Alias{},
+         Alias{"storage", "cold_read_wait_us"}},
+        {"blocking_reads_total", kCounter,
+         "Disk reads that stopped the event loop (major page faults).",
+         cold_reads<&replica::ColdReads::page_faults>, Alias{"memory", "blocking_reads"},
+         Alias{"storage", "blocking_reads"}},
         {"checkpoint_index", kGauge, "Log index of the latest checkpoint.",
          storage<&StorageStatus::checkpoint_index>, Alias{"persistence", "checkpoint_index"},
          Alias{"storage", "checkpoint_index"}},

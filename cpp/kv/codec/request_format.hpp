@@ -173,6 +173,10 @@ enum class KeyPositions : std::uint8_t {
 
 [[nodiscard]] RequestInfo info_of(const Request& request);
 
+[[nodiscard]] constexpr bool calls_script(Operation operation) {
+  return operation == Operation::kRunScript || operation == Operation::kReadScript ||
+         operation == Operation::kRunFunction || operation == Operation::kReadFunction;
+}
 [[nodiscard]] constexpr bool is_import_write(Operation operation) {
   return operation == Operation::kImportBegin || operation == Operation::kImportApply ||
          operation == Operation::kImportFinish;

@@ -37,6 +37,8 @@ class DryRun {
   [[nodiscard]] const OverlayTable& overlay() const { return overlay_; }
 
  private:
+  friend class Rehearsal;
+
   Index next_index();
 
   OverlayTable overlay_;

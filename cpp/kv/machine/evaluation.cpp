@@ -38,11 +38,6 @@ Evaluation aborted(BytesView request, BytesView cause, LimitKind limit, FeatureL
       .request = std::move(logged), .reply = std::move(error), .aborted = true, .growth = growth};
 }
 
-bool calls_script(Operation operation) {
-  return operation == Operation::kRunScript || operation == Operation::kReadScript ||
-         operation == Operation::kRunFunction || operation == Operation::kReadFunction;
-}
-
 // A failed script keeps its earlier writes and can return any error code, such as TRYAGAIN. The
 // prefix gives the client the outcome, and distinguishes the error from those of the node.
 void mark_script_error(Reply& reply, const ScriptEffects& effects) {

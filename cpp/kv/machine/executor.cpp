@@ -180,6 +180,7 @@ Reply Executor::read(const StateMachine& state, BytesView encoded, const ReadTim
   const auto operation = peek_operation(encoded);
   const bool is_transaction = operation == Operation::kTransaction;
   const WallMillis now = std::clamp(time.expired_by, time_, kMaxTimeMs);
+  RandomDraws rehearsed{.seed = time.random_seed, .is_fixed = true};
   const ReadContext context{.keyspace = keyspace_,
                             .index = state.applied(),
                             .now = now,
@@ -187,7 +188,7 @@ Reply Executor::read(const StateMachine& state, BytesView encoded, const ReadTim
                             .wall_offset = wall_offset_,
                             .users = users_,
                             .scripts = scripts,
-                            .draws = read_draws_,
+                            .draws = time.random_seed != 0 ? rehearsed : read_draws_,
                             .state = is_transaction ? nullptr : &state};
   // KV.HASH updates the state checksum, which must not be interrupted.
   std::optional<RunningRequest::Scope> running;

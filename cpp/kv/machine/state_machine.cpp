@@ -201,7 +201,13 @@ bool StateMachine::may_have_due_keys(WallMillis time) const {
 }
 
 DryRun StateMachine::dry_run(ScriptEngine* scripts) const {
-  return {impl_->table, impl_->hash, impl_->keyspace, impl_->users, scripts, impl_->meta};
+  return dry_run_on(impl_->table, scripts);
+}
+
+const Table& StateMachine::table() const { return impl_->table; }
+
+DryRun StateMachine::dry_run_on(Table& view, ScriptEngine* scripts) const {
+  return {view, impl_->hash, impl_->keyspace, impl_->users, scripts, impl_->meta};
 }
 
 void StateMachine::set_progress(ProgressReporter* progress) { impl_->meter.set_progress(progress); }

@@ -25,6 +25,7 @@
 namespace kvcluster::kv {
 
 class DryRun;
+class Rehearsal;
 class ScriptEngine;
 
 struct Digests {
@@ -153,6 +154,11 @@ class StateMachine {
   [[nodiscard]] BytesView configuration_payload() const;
 
  private:
+  friend class Rehearsal;
+  [[nodiscard]] const Table& table() const;
+  // Starts a dry run that reads table() through `view`.
+  [[nodiscard]] DryRun dry_run_on(Table& view, ScriptEngine* scripts) const;
+
   struct Impl;
   std::unique_ptr<Impl> impl_;
 };

@@ -48,6 +48,7 @@ std::uint64_t KeyUsage::hash_of(Partition partition, BytesView key) {
 }
 
 bool KeyUsage::record(std::uint64_t hash) {
+  if (is_paused_) return false;
   const auto [first, second] = slots_of(hash);
   const std::uint32_t estimate = std::min(slots_[first], slots_[second]);
   if (order_ == EvictionPolicy::Order::kLru) {

@@ -30,6 +30,9 @@ class KeyUsage {
   // order discards the estimates. Orders other than LRU and LFU record nothing.
   void update(EvictionPolicy::Order order, Index applied, std::uint64_t keys);
 
+  // No use is recorded during a pause.
+  void set_paused(bool is_paused) { is_paused_ = is_paused; }
+
   // Records a use by a write. It is not reported, because the leader runs every write.
   void on_write(Partition partition, BytesView key) {
     if (!slots_.empty()) record(hash_of(partition, key));
@@ -60,6 +63,7 @@ class KeyUsage {
   std::uint32_t now_ = 0;             // the applied index, relative to base_index_
   std::size_t increments_ = 0;        // since the LFU counters were halved
   Bytes report_;
+  bool is_paused_ = false;
 };
 
 }  // namespace kvcluster::kv

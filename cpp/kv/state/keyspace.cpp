@@ -221,9 +221,10 @@ void Keyspace::scan(Partition partition, BytesView from, Visitor visitor) const 
               });
 }
 
-void Keyspace::reclaim(WallMillis now, std::uint64_t budget, FieldPurger purger) {
+std::uint64_t Keyspace::reclaim(WallMillis now, std::uint64_t budget, FieldPurger purger) {
   const bool is_held = now < import_state_.holds_expiry_until();
-  for (std::uint64_t cost = 0; cost < budget;) {
+  std::uint64_t cost = 0;
+  while (cost < budget) {
     if (const auto due = is_held ? std::nullopt : expiry_.first_due(now)) {
       cost += record_cost(expire(*due, now, budget - cost, purger));
     } else if (const auto freed = sessions_.free_first_due(now)) {
@@ -237,6 +238,7 @@ void Keyspace::reclaim(WallMillis now, std::uint64_t budget, FieldPurger purger)
     }
   }
   events_.notify(nullptr);
+  return cost;
 }
 
 std::size_t Keyspace::free_root(std::uint64_t number) {

@@ -32,6 +32,7 @@
 #include "kv/state/scan_anchors.hpp"
 #include "kv/state/session_table.hpp"
 #include "kv/table/metered_table.hpp"
+#include "kv/table/table_key.hpp"
 
 namespace kvcluster::kv {
 
@@ -96,6 +97,10 @@ class Keyspace {
   [[nodiscard]] KeyLookup find(Database database, BytesView key, WallMillis now) const;
   // Like find(), and counts a hit or a miss.
   [[nodiscard]] KeyLookup look_up(Database database, BytesView key, WallMillis now) const;
+  // Returns false if find() would wait for the disk. See Table::request().
+  [[nodiscard]] bool request(Database database, BytesView key) const {
+    return table_.request(Space::kData, TableKey(databases_.partitions[database], key).view());
+  }
   // Looks up a table key. The result is live even if the key has expired. Copies the client's key
   // into `key`, which must outlive the result.
   // Requires: the key exists.
@@ -145,8 +150,8 @@ class Keyspace {
                                        std::uint64_t budget);
   // Frees expired keys, fields and sessions, then garbage, until their record_cost() reaches
   // `budget`. A hash that loses fields keeps its revision, because readers see no change. An active
-  // import suspends the expiry of keys and fields.
-  void reclaim(WallMillis now, std::uint64_t budget, FieldPurger purger);
+  // import suspends the expiry of keys and fields. Returns the cost.
+  std::uint64_t reclaim(WallMillis now, std::uint64_t budget, FieldPurger purger);
   // Called when expired fields are removed from a live hash.
   void report_expired_fields(const KeyLookup& lookup, std::uint64_t count);
   // Returns the earliest expiry time, or nullopt if nothing will expire. A result after `now` is
@@ -161,6 +166,7 @@ class Keyspace {
   [[nodiscard]] const Databases& databases() const { return databases_; }
   [[nodiscard]] const ScanAnchors& anchors() const { return anchors_; }
   [[nodiscard]] const ExpiryIndex& expiry_index() const { return expiry_; }
+  [[nodiscard]] ExpiryIndex& expiry_index() { return expiry_; }
   [[nodiscard]] const RecentDeletions& deletions() const { return deletions_; }
   [[nodiscard]] const HashedTable& records() const { return records_; }
   [[nodiscard]] HashedTable& records() { return records_; }

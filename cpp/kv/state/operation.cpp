@@ -69,11 +69,13 @@ Reply wrong_type() {
 }
 
 Random make_random(const ReadContext& context) {
+  if (context.draws.is_fixed) return seeded_random({context.draws.seed, ~context.draws.reads++});
   return seeded_random(
       {context.index.value(), context.ttl_now, context.draws.seed, ~context.draws.reads++});
 }
 
 Random make_random(const WriteContext& context) {
+  if (context.draws.is_fixed) return make_random(context.read_context());
   return seeded_random(
       {context.index.value(), context.now, context.draws.seed, context.draws.writes++});
 }

@@ -25,6 +25,8 @@ struct RandomDraws {
   std::uint64_t seed = 0;
   std::uint64_t reads = 0;
   std::uint64_t writes = 0;
+  // Outside the log, `seed` alone may determine the draws, so that a rehearsal can predict them.
+  bool is_fixed = false;
 };
 
 struct ReadContext {

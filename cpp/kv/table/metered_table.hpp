@@ -47,6 +47,9 @@ class MeteredTable {
       return visitor(key, value);
     });
   }
+  [[nodiscard]] bool request(Space space, BytesView key) const {
+    return table_.request(space, key, Table::Access::kGet);
+  }
   void put(Space space, BytesView key, BytesView value) {
     count_write(value.size());
     table_.put(space, key, value);

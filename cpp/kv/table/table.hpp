@@ -38,6 +38,20 @@ class CorruptRecord : public std::runtime_error {
   }
 }
 
+// Thrown during a rehearsal (machine/rehearsal.hpp) by an access that would wait for the disk.
+class ColdRecord : public std::exception {};
+
+// Calls `work`, and returns false if ColdRecord ended it. A rehearsal can then go on to work that
+// does not depend on the record, so that many reads are in flight.
+bool skip_if_cold(const auto& work) {
+  try {
+    work();
+    return true;
+  } catch (const ColdRecord&) {
+    return false;
+  }
+}
+
 class Table {
  public:
   virtual ~Table() = default;
@@ -69,6 +83,18 @@ class Table {
   virtual void prefetch(Space /*space*/, std::span<const BytesView> /*keys*/) const {}
   // Recommended number of keys per call. Small enough that the whole batch stays in the CPU cache.
   static constexpr std::size_t kPrefetchBatchSize = 32;
+
+  // Returns false if the access would wait for the disk, and then starts that read in the
+  // background. The answer is a hint, on which no result may depend (machine/rehearsal.hpp).
+  enum class Access : std::uint8_t { kGet, kErase };
+  [[nodiscard]] virtual bool request(Space /*space*/, BytesView /*key*/, Access /*access*/) const {
+    return true;
+  }
+  // Like scan(), but where that would wait for the disk, starts the read and returns false.
+  [[nodiscard]] virtual bool try_scan(Space space, BytesView from, const Visitor& visitor) const {
+    scan(space, from, visitor);
+    return true;
+  }
 
   // Removes all records of the spaces that do not survive a flush (space.hpp).
   virtual void clear() = 0;

@@ -30,17 +30,9 @@ QueuedWrite DryRunQueue::pop() {
 void DryRunQueue::move_to_back(const Connections& connections) {
   if (connections.empty()) return;
   const std::uint64_t first = front().origin.sequence;
-  const auto stays = [&](const QueuedWrite& write) {
-    const std::uint64_t node = write.origin.node.value();
-    const auto first_of_node = connections.lower_bound({node, 0});
-    if (first_of_node == connections.end() || first_of_node->first != node) return true;
-    // A write that was forwarded at feature level 1 may belong to any connection of its node.
-    const bool moves_node = first_of_node->second == 0;
-    return !moves_node && !write.is_fence() && !connections.contains(write.origin.connection_key());
-  };
   std::vector<QueuedWrite> moved;
   for (QueuedWrite& write : std::exchange(queue_, {})) {
-    if (stays(write)) {
+    if (!write.must_follow(connections)) {
       queue_.push_back(std::move(write));
     } else {
       moved.push_back(std::move(write));

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "kv/machine/rehearsal.hpp"
+
 namespace kvcluster::replica {
 namespace {
 
@@ -64,10 +66,21 @@ std::vector<raft::Propose::Item> Evictor::due_evictions(std::uint64_t needed) {
 
   // Garbage counts as data until it is freed, so a purge comes before further evictions.
   const kv::Keyspace& keyspace = context_.state.keyspace();
-  const std::optional<Bytes> request =
-      keyspace.is_freeing() ? std::nullopt
-                            : sampler_.next_request(keyspace, context_.state.applied(), policy(),
-                                                    size + needed + 2 * headroom - limit);
+  std::optional<Bytes> request;
+  if (!keyspace.is_freeing()) {
+    const auto sample = [&](kv::EvictionSampler& sampler, const kv::Keyspace& keys) {
+      return sampler.next_request(keys, context_.state.applied(), policy(),
+                                  size + needed + 2 * headroom - limit);
+    };
+    const auto rehearse = [&](kv::Rehearsal& rehearsal) {
+      kv::EvictionSampler sampler = sampler_;
+      rehearsal.run([&](const kv::Keyspace& copy) { sample(sampler, copy); });
+    };
+    context_.prefetcher.renew_budget();
+    if (!context_.prefetcher.is_ready(sample_wait_, rehearse)) return {};
+    request = sample(sampler_, keyspace);
+  }
+  sample_wait_ = {};
   const WallMillis time = timekeeper_.time(context_.now);
   Bytes payload;
   if (request) {

@@ -38,6 +38,8 @@ class Evictor {
 
   // Returns the entry to append next, if any. `needed` is the growth of a waiting write, or 0.
   [[nodiscard]] std::vector<raft::Propose::Item> due_evictions(std::uint64_t needed);
+  // True while due_evictions() waits for the records of its sample.
+  [[nodiscard]] bool awaits_disk() const { return context_.now < sample_wait_.retry_at; }
 
  private:
   struct InFlight {
@@ -51,6 +53,7 @@ class Evictor {
   const DataQuota& quota_;
   Timekeeper& timekeeper_;
   kv::EvictionSampler sampler_;
+  ColdWait sample_wait_;
   std::optional<InFlight> in_flight_;
   std::uint64_t credit_bytes_ = 0;
 };

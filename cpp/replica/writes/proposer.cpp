@@ -80,6 +80,7 @@ void Proposer::stamp_writes(Proposal& proposal) {
 }
 
 bool Proposer::can_evaluate() const {
+  if (dry_run_queue_.needed_bytes() > 0 && evictor_.awaits_disk()) return false;
   return !dry_run_queue_.empty() && timekeeper_.may_propose() && is_log_applied();
 }
 

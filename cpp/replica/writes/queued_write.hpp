@@ -3,9 +3,11 @@
 
 #include <cstdint>
 #include <optional>
+#include <set>
 
 #include "base/bytes.hpp"
 #include "base/time.hpp"
+#include "replica/cold_wait.hpp"
 #include "replica/origin.hpp"
 
 namespace kvcluster::replica {
@@ -25,10 +27,22 @@ struct QueuedWrite {
   // Set if the write has outlasted its `leader_deadline` or its log entry. It is then dropped if
   // its client hangs up, because that client may have repeated the write on another node.
   bool is_overdue = false;
+  ColdWait cold_wait{};
 
   // A fence is an empty write. Once it is applied, any earlier forwarded write that is still in
   // doubt is known to be lost.
   [[nodiscard]] bool is_fence() const { return encoded.empty(); }
+
+  // Returns true if this write must stay behind earlier writes of these connections. A fence
+  // follows all writes of its node. Forwarder depends on this order.
+  [[nodiscard]] bool must_follow(const std::set<Origin::ConnectionKey>& connections) const {
+    const std::uint64_t node = origin.node.value();
+    const auto first_of_node = connections.lower_bound({node, 0});
+    if (first_of_node == connections.end() || first_of_node->first != node) return false;
+    // A write that was forwarded at feature level 1 may belong to any connection of its node.
+    return first_of_node->second == 0 || is_fence() ||
+           connections.contains(origin.connection_key());
+  }
 };
 
 }  // namespace kvcluster::replica

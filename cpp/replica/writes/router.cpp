@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <chrono>
 #include <iterator>
+#include <set>
 
 #include "base/check.hpp"
 #include "base/mutant.hpp"
@@ -49,9 +50,11 @@ std::vector<QueuedWrite> Router::route(Forwarder::Connections blocked) {
     former_leader_deadline_ = Instant::max();
     handle_lost_replies(forwarder_.take_sent_to_others(leader()));
   }
+  cold_writes_ = 0;
   if (context_.is_leader()) {
     std::vector<QueuedWrite> requests = take_routable(std::move(blocked));
     defer_excess(requests);
+    if (context_.prefetcher.is_active()) defer_cold(requests);
     return requests;
   }
   if (leader().node == kNoNode || context_.now < backoff_until_) {
@@ -112,6 +115,30 @@ void Router::defer_excess(std::vector<QueuedWrite>& requests) {
   });
   std::move(excess, requests.end(), std::back_inserter(arrived_));
   requests.erase(excess, requests.end());
+}
+
+// In the log, a write that waits for the disk would delay all later writes and reads.
+void Router::defer_cold(std::vector<QueuedWrite>& requests) {
+  Prefetcher& prefetcher = context_.prefetcher;
+  prefetcher.renew_budget();
+  std::set<Origin::ConnectionKey> blocked;
+  std::vector<QueuedWrite> deferred;
+  for (QueuedWrite& write : std::exchange(requests, {})) {
+    const bool must_follow = write.must_follow(blocked);
+    const bool is_near = !must_follow || deferred.size() <= Prefetcher::kLookahead * blocked.size();
+    if (is_near &&
+        prefetcher.is_request_ready(write.cold_wait, write.encoded.view(), write.origin) &&
+        !must_follow) {
+      requests.push_back(std::move(write));
+    } else {
+      blocked.insert(write.origin.connection_key());
+      deferred.push_back(std::move(write));
+    }
+  }
+  // If nothing has left, the excess has to wait as well.
+  cold_writes_ = deferred.size() + (requests.empty() ? arrived_.size() : 0);
+  arrived_.insert(arrived_.begin(), std::move_iterator(deferred.begin()),
+                  std::move_iterator(deferred.end()));
 }
 
 void Router::route_as_follower(QueuedWrite request) {
@@ -347,7 +374,7 @@ void Router::expire() {
 
 Instant Router::next_deadline() const {
   const bool log_is_full = context_.is_leader() && !context_.core.may_propose();
-  if (!arrived_.empty() && !log_is_full) return context_.now;
+  if (arrived_.size() > cold_writes_ && !log_is_full) return context_.now;
   Instant queued = next_expiry_of_waiting();
   if (forwarder_.has_waiting() && context_.now < backoff_until_) {
     queued = std::min(queued, backoff_until_);

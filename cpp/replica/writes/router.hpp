@@ -61,6 +61,7 @@ class Router {
   void hold_connections(Forwarder::Connections& held);
   [[nodiscard]] std::vector<QueuedWrite> take_routable(Forwarder::Connections held);
   void defer_excess(std::vector<QueuedWrite>& requests);
+  void defer_cold(std::vector<QueuedWrite>& requests);
   void route_as_follower(QueuedWrite request);
   void send_fence_if_due();
   // Returns the ID under which this node forwarded `entry`, if any writes are in flight.
@@ -83,6 +84,7 @@ class Router {
   // The writes that are not routed yet. Invariant: the writes of a connection are in order, and the
   // sequencer has started each local write.
   std::vector<QueuedWrite> arrived_;
+  std::size_t cold_writes_ = 0;  // the writes at the start of arrived_ that wait for the disk
   // Forwarding pauses until this time after the leader declines a request.
   Instant backoff_until_{};
   // When to stop waiting for outstanding replies from a former leader.

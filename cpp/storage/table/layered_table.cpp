@@ -84,6 +84,12 @@ void LayeredTable::prefetch(kv::Space space, std::span<const BytesView> keys) co
   if (frozen_ != nullptr) frozen_->prefetch(space, keys);
 }
 
+// erase() looks below the active memtable even if that has the key.
+bool LayeredTable::request(kv::Space space, BytesView key, Access access) const {
+  if (access == Access::kGet && find_entry(space, key) != nullptr) return true;
+  return hides_base(space) || base_.request(space, key);
+}
+
 void LayeredTable::clear() { active_->clear(); }
 
 struct LayeredTable::TombstoneRange {
@@ -106,20 +112,32 @@ struct LayeredTable::TombstoneRange {
 };
 
 void LayeredTable::scan(kv::Space space, BytesView from, const Visitor& visitor) const {
+  scan_layers(space, from, visitor, /*may_wait=*/true);
+}
+
+bool LayeredTable::try_scan(kv::Space space, BytesView from, const Visitor& visitor) const {
+  return kv::skip_if_cold([&] { scan_layers(space, from, visitor, /*may_wait=*/false); });
+}
+
+void LayeredTable::scan_layers(kv::Space space, BytesView from, const Visitor& visitor,
+                               bool may_wait) const {
   TombstoneRange tombstones{empty_ranges_[std::to_underlying(space)]};
-  auto resume_key = scan_until_gap(space, from, visitor, tombstones);
-  while (resume_key) resume_key = scan_until_gap(space, *resume_key, visitor, tombstones);
+  auto resume_key = scan_until_gap(space, from, visitor, tombstones, may_wait);
+  while (resume_key) resume_key = scan_until_gap(space, *resume_key, visitor, tombstones, may_wait);
   tombstones.finish();
 }
 
 std::optional<Bytes> LayeredTable::scan_until_gap(kv::Space space, BytesView from,
                                                   const Visitor& visitor,
-                                                  TombstoneRange& tombstones) const {
+                                                  TombstoneRange& tombstones, bool may_wait) const {
   const Memtable* frozen = active_->hides_lower_layers(space) ? nullptr : frozen_.get();
   EntryCursor top(active_.get(), space, from);
   EntryCursor middle(frozen, space, from);
   std::optional<ReadCursor> bottom;
-  if (!hides_base(space)) bottom.emplace(base_, space).seek(from);
+  if (!hides_base(space)) {
+    if (!may_wait && !base_.request(space, from)) throw kv::ColdRecord();
+    bottom.emplace(base_, space).seek(from);
+  }
 
   for (;;) {
     // Pick the smallest key of the three layers. On a tie, the highest layer wins.
@@ -141,7 +159,9 @@ std::optional<Bytes> LayeredTable::scan_until_gap(kv::Space space, BytesView fro
     }
     if (in_top) top.next();
     if (in_middle) middle.next();
-    if (in_bottom) bottom->next();
+    if (!in_bottom) continue;
+    if (!may_wait && !bottom->request_next()) throw kv::ColdRecord();
+    bottom->next();
   }
 }
 

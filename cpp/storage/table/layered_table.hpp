@@ -42,6 +42,9 @@ class LayeredTable final : public kv::Table {
   void erase(kv::Space space, BytesView key) override;
   void scan(kv::Space space, BytesView from, const Visitor& visitor) const override;
   void prefetch(kv::Space space, std::span<const BytesView> keys) const override;
+  [[nodiscard]] bool request(kv::Space space, BytesView key, Access access) const override;
+  [[nodiscard]] bool try_scan(kv::Space space, BytesView from,
+                              const Visitor& visitor) const override;
   void clear() override;
 
   // Freezes the active memtable and returns it for checkpointing.
@@ -78,12 +81,15 @@ class LayeredTable final : public kv::Table {
                                                      const TreeUsage& file);
   explicit LayeredTable(ReadTransaction base);
 
+  // Unless `may_wait`, these two throw kv::ColdRecord where they would wait for the disk.
+  void scan_layers(kv::Space space, BytesView from, const Visitor& visitor, bool may_wait) const;
   // Like scan(), but stops at a range that is known to be empty and returns the end of that range.
   // `tombstones` tracks the tombstones passed since the last live record.
   struct TombstoneRange;
   [[nodiscard]] std::optional<Bytes> scan_until_gap(kv::Space space, BytesView from,
                                                     const Visitor& visitor,
-                                                    TombstoneRange& tombstones) const;
+                                                    TombstoneRange& tombstones,
+                                                    bool may_wait) const;
   // Looks up `key` in both memtables. Returns null if neither has a visible entry for it.
   [[nodiscard]] const MemtableEntry* find_entry(kv::Space space, BytesView key) const;
 

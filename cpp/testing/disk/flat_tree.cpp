@@ -151,7 +151,8 @@ void build_index(Records& records) {
 
 class FlatCursor final : public TreeCursor {
  public:
-  FlatCursor(const Records& records, std::size_t tree) : records_(records), tree_(tree) {}
+  FlatCursor(const Records& records, std::size_t tree, RandomResidency& residency)
+      : records_(records), tree_(tree), residency_(residency) {}
 
   TreeSearch seek(BytesView from) override {
     const auto& sorted = records_.trees[tree_];
@@ -171,17 +172,21 @@ class FlatCursor final : public TreeCursor {
     record = sorted[position_];
     return LookupResult::kFound;
   }
+  bool request_next() override { return residency_.is_resident(); }
 
  private:
   const Records& records_;
   std::size_t tree_;
+  RandomResidency& residency_;
   std::size_t position_ = 0;
 };
 
 class FlatTree final : public Tree {
  public:
-  FlatTree(std::unique_ptr<File> file, std::string name)
-      : file_(std::move(file)), name_(std::move(name)) {}
+  FlatTree(std::unique_ptr<File> file, std::string name, const RandomResidency& residency)
+      : file_(std::move(file)), name_(std::move(name)), residency_(residency) {}
+
+  [[nodiscard]] RandomResidency& residency() { return residency_; }
 
   Status recover() {
     const auto header = read_latest_header(*file_);
@@ -256,6 +261,7 @@ class FlatTree final : public Tree {
 
   std::unique_ptr<File> file_;
   std::string name_;
+  RandomResidency residency_;
   CommitLayout current_;
 };
 
@@ -265,10 +271,13 @@ class FlatView final : public TreeView {
       : tree_(tree), records_(std::move(records)) {}
 
   TreeSearch find(std::uint8_t space, BytesView key) const override {
-    return FlatCursor(*records_, tree_of(space)).seek(key);
+    return FlatCursor(*records_, tree_of(space), tree_.residency()).seek(key);
   }
   std::unique_ptr<TreeCursor> new_cursor(std::uint8_t space) const override {
-    return std::make_unique<FlatCursor>(*records_, tree_of(space));
+    return std::make_unique<FlatCursor>(*records_, tree_of(space), tree_.residency());
+  }
+  bool request(std::uint8_t /*space*/, BytesView /*key*/) const override {
+    return tree_.residency().is_resident();
   }
   TreeUsage usage() const override { return tree_.space(); }
 
@@ -339,11 +348,11 @@ Result<std::unique_ptr<TreeWriter>> FlatTree::begin_write() {
 }  // namespace
 
 Result<std::unique_ptr<Tree>> open_flat_tree(Disk& disk, const std::string& directory,
-                                             OpenMode mode) {
+                                             OpenMode mode, const RandomResidency& residency) {
   const std::string name = fmt::format("{}/{}", directory, kDataFile);
   auto file = disk.open(name, mode);
   if (!file) return std::unexpected(std::move(file).error());
-  auto tree = std::make_unique<FlatTree>(std::move(*file), name);
+  auto tree = std::make_unique<FlatTree>(std::move(*file), name, residency);
   KV_TRY(mode == OpenMode::kCreateNew ? tree->write({}) : tree->recover());
   return tree;
 }

@@ -12,6 +12,7 @@
 #include <memory>
 #include <string>
 
+#include "base/random.hpp"
 #include "base/result.hpp"
 #include "storage/checkpoint/tree.hpp"
 #include "storage/disk.hpp"
@@ -19,9 +20,20 @@
 
 namespace kvcluster::storage {
 
+// Answers TreeView::request() and TreeCursor::request_next() at random.
+struct RandomResidency {
+  [[nodiscard]] bool is_resident() {
+    return cold_interval == 0 || !random.chance(1, cold_interval);
+  }
+
+  std::uint64_t cold_interval;
+  Random random;
+};
+
 // Opens or creates the tree in `directory`. Implements Disk::open_tree() for simulated disks.
 [[nodiscard]] Result<std::unique_ptr<Tree>> open_flat_tree(Disk& disk, const std::string& directory,
-                                                           OpenMode mode);
+                                                           OpenMode mode,
+                                                           const RandomResidency& residency);
 
 // Flips one bit, selected by `bit_position`, in the records of the current checkpoint. Returns
 // false if there are no records. The corruption is detected at the next startup, or when the record

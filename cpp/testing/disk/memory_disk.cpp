@@ -232,7 +232,7 @@ Result<std::unique_ptr<File>> MemoryDisk::open(const std::string& name, OpenMode
 }
 
 Result<std::unique_ptr<Tree>> MemoryDisk::open_tree(const std::string& directory, OpenMode mode) {
-  return open_flat_tree(*this, directory, mode);
+  return open_flat_tree(*this, directory, mode, {cold_interval_, Random(operations())});
 }
 
 Status MemoryDisk::rename(const std::string& from, const std::string& to) {

@@ -63,6 +63,10 @@ class MemoryDisk final : public Disk {
   void set_capacity(std::uint64_t bytes);
   [[nodiscard]] std::uint64_t free_bytes() const;
 
+  // Makes trees report one in `interval` records as cold, at random. They must be opened
+  // afterwards.
+  void set_cold_interval(std::uint64_t interval) { cold_interval_ = interval; }
+
   // These permanently corrupt stored data. Requires: the affected bytes exist.
   void flip_bit(const std::string& name, std::uint64_t offset, unsigned bit);
   void overwrite(const std::string& name, std::uint64_t offset, BytesView bytes);
@@ -93,6 +97,7 @@ class MemoryDisk final : public Disk {
   Names live_;
   Names durable_;
   std::vector<DirectoryChange> changes_;
+  std::uint64_t cold_interval_ = 0;  // 0 means never
 };
 
 }  // namespace kvcluster::storage

@@ -47,6 +47,7 @@ namespace kvcluster::sim {
   X(Stopped, "a node shut down gracefully")                                  \
   X(FatalCorruption, "a node exited with unrecoverable corruption")          \
   X(CorruptionFound, "corruption was detected")                              \
+  X(ColdRead, "work waited for a cold record")                               \
   X(CorruptRecordRead, "a corrupt record interrupted an iteration")          \
   X(Diverged, "a node's state differed from the majority's")                 \
   X(RepairStarted, "a node discarded its state to start a repair")           \

@@ -25,6 +25,7 @@ Host::Host(std::uint8_t id, NodeId self, World& world)
       world_(world),
       random_(random_stream(world.seed, Stream::kNodes, id)),
       workers_(id, world.profile, world.seed, disk_, world.coverage, world.invariants) {
+  disk_.set_cold_interval(world.profile.cold_interval);
   join_existing_ = self.value() > world.profile.initial_members;
   for (auto& byte : incarnation_) byte = static_cast<std::uint8_t>(random_.between(1, 255));
 }

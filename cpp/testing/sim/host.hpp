@@ -242,6 +242,9 @@ class Host final : public PeerHandler,
   // host_ports.cpp: node::Machine
   [[nodiscard]] Instant now() const override { return to_local(world_.scheduler.now()); }
   [[nodiscard]] WallMillis wall() const override;
+  [[nodiscard]] std::uint64_t take_page_faults() override {
+    return world_.profile.cold_interval != 0 && random_.chance(1, 20) ? 1 : 0;
+  }
   [[nodiscard]] Result<std::uint64_t> free_disk_bytes() const override {
     return disk_.free_bytes();
   }

@@ -254,6 +254,7 @@ void Host::on_iteration(const replica::Replica& replica) {
   const raft::Core& core = replica.core();
   if (core.configuration().level > world_.profile.initial_level)
     world_.coverage.hit(Path::kLevelRaised);
+  if (replica.cold_reads().waits > 0) world_.coverage.hit(Path::kColdRead);
   world_.invariants.observe(id_, core, replica.state());
   if (last_lost_entry_ && world_.invariants.synced(id_) >= *last_lost_entry_)
     last_lost_entry_.reset();

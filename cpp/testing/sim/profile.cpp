@@ -273,6 +273,8 @@ Profile generate_profile(std::uint64_t seed) {
   profile.replace_lost_disk_after = milliseconds(random.between(300, 5000));
   profile.replica.max_reply_bytes = pick<std::size_t>(random, {1, 100, 64U << 20U, 64U << 20U});
   randomize_memory(random_stream(seed, Stream::kProfile, 40), profile);
+  Random residency = random_stream(seed, Stream::kProfile, 60);
+  if (residency.chance(1, 4)) profile.cold_interval = pick<std::uint64_t>(residency, {4, 16, 100});
   return profile;
 }
 
@@ -311,6 +313,7 @@ std::string describe(const Profile& profile) {
       {profile.listeners, ", listeners"},
       {profile.revocations, ", revocations"},
       {profile.eviction, ", eviction"},
+      {profile.cold_interval != 0, ", cold records"},
       {profile.follower_mode == settings::FollowerMode::kReject, ", followers reject"}};
   for (const auto& [is_enabled, text] : features) workloads += is_enabled ? text : "";
   return fmt::format(

@@ -39,6 +39,7 @@ kv_test(kv
     commands/redelivery_test.cpp
     random_history_test.cpp
     rdb_reader_test.cpp
+    rehearsal_test.cpp
     reply_test.cpp
     request_encoding_test.cpp
     commands/scan_test.cpp

@@ -19,6 +19,7 @@ kv_test(replica
     sequencer_test.cpp
     pending_writes_test.cpp
     pipelines_test.cpp
+    prefetcher_test.cpp
     purge_schedule_test.cpp
     replica_events_test.cpp
     replica_test.cpp

@@ -15,9 +15,9 @@
 #include <variant>
 #include <vector>
 
+#include "kv/cold_table.hpp"
 #include "kv/commands/encode_request.hpp"
 #include "kv/machine/state_machine.hpp"
-#include "kv/table/map_table.hpp"
 #include "replica/replica.hpp"
 
 namespace kvcluster::replica {
@@ -53,7 +53,7 @@ class ReplicaCluster {
     }
   }
 
-  kv::MapTable& table(std::uint64_t id) { return *nodes_.at(id).table; }
+  kv::ColdTable& table(std::uint64_t id) { return *nodes_.at(id).table; }
   Replica& at(std::uint64_t id) { return *nodes_.at(id).replica; }
   kv::StateMachine& state(std::uint64_t id) { return *nodes_.at(id).state; }
 
@@ -156,7 +156,7 @@ class ReplicaCluster {
   }
   void start(std::uint64_t id) {
     Node& node = nodes_.at(id);
-    node.table = std::make_unique<kv::MapTable>();
+    node.table = std::make_unique<kv::ColdTable>();
     node.state = std::make_unique<kv::StateMachine>(*node.table);
     Options options;
     options.raft.self = NodeId(id);
@@ -165,6 +165,7 @@ class ReplicaCluster {
     options.max_reply_bytes = max_reply_bytes_;
     options.writes_must_wait = [this] { return writes_must_wait; };
     options.apply_must_wait = [this] { return apply_must_wait; };
+    options.take_page_faults = [this, id] { return std::exchange(page_faults[id], 0); };
     options.has_unread_replies = [this](std::uint64_t client) {
       return slow_clients.contains(client);
     };
@@ -210,6 +211,7 @@ class ReplicaCluster {
   void release_apply(std::uint64_t id) { held_applies_.erase(id); }
   bool writes_must_wait = false;  // on all nodes
   bool apply_must_wait = false;
+  std::map<std::uint64_t, std::uint64_t> page_faults;  // by node, until it has noticed them
 
   // Makes every attempt by `id` to send a forwarded command fail.
   void block_forwards(std::uint64_t id) { forwards_blocked_.insert(id); }
@@ -270,7 +272,7 @@ class ReplicaCluster {
 
  private:
   struct Node {
-    std::unique_ptr<kv::MapTable> table;
+    std::unique_ptr<kv::ColdTable> table;
     std::unique_ptr<kv::StateMachine> state;
     std::unique_ptr<Replica> replica;
     RequestBatch batch;

@@ -41,7 +41,9 @@ Reply evict(const WriteContext& context, const Request& request) {
     if (!database || !policy.allows(*database, lookup.record)) continue;
     if (keyspace.last_revision(lookup) > sampled_at) continue;
     lookup.live = !lookup.record.is_expired(context.now);
-    if (keyspace.erase(lookup)) keyspace.count_eviction();
+    skip_if_cold([&] {
+      if (keyspace.erase(lookup)) keyspace.count_eviction();
+    });
   }
   return Reply::ok();
 }
@@ -117,6 +119,7 @@ class EvictionSampler::Sample {
       bytes_ += record_bytes(entry.position, entry.record);
     return ++examined_ < kMaxExaminedKeys;
   }
+  void skip_range() { examined_ += ScanAnchors::kKeysPerAnchor; }
   [[nodiscard]] bool is_small() const { return ranks_.size() < kMinSampleKeys; }
   [[nodiscard]] bool is_complete() const {
     return examined_ >= kMaxExaminedKeys ||
@@ -140,7 +143,7 @@ class EvictionSampler::Sample {
       const Record record = keyspace.find_at(position, key).record;
       freed += record_bytes(position, record);
       if (may_have_pages(record.type))
-        freed += estimate_page_bytes(keyspace, record, kSampledItems);
+        skip_if_cold([&] { freed += estimate_page_bytes(keyspace, record, kSampledItems); });
       chosen.push_back(position);
     }
     return chosen;
@@ -194,10 +197,11 @@ void EvictionSampler::sample_ranges(Sample& sample) {
       continue;
     }
     next_anchor_[database] = start.empty() ? 0 : anchors.at(partition, start).value().number + 1;
-    keyspace.scan(partition, start, [&](const ScannedKey& entry) {
+    const auto examine = [&](const ScannedKey& entry) {
       if (entry.position != start && anchors.at(partition, entry.position)) return false;
       return sample.examine(database, entry);
-    });
+    };
+    if (!skip_if_cold([&] { keyspace.scan(partition, start, examine); })) sample.skip_range();
   }
 }
 
@@ -207,9 +211,11 @@ void EvictionSampler::sample_expiry_index(Sample& sample) {
   std::size_t remaining = kMaxExaminedKeys;
   Bytes key;
   next_expiry_entry_ = keyspace.expiry_index().scan(next_expiry_entry_, [&](BytesView position) {
-    const KeyLookup lookup = keyspace.find_at(position, key);
-    if (const auto database = keyspace.databases().owner_of(lookup.partition))
-      sample.examine(*database, {position, key, lookup.record});
+    skip_if_cold([&] {
+      const KeyLookup lookup = keyspace.find_at(position, key);
+      if (const auto database = keyspace.databases().owner_of(lookup.partition))
+        sample.examine(*database, {position, key, lookup.record});
+    });
     return --remaining > 0 && sample.is_small();
   });
 }
