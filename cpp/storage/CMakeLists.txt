@@ -7,9 +7,12 @@ kv_layer(storage
     checkpoint/watch_history.cpp
     checkpoint/lmdb_spill.cpp
     checkpoint/lmdb_tree.cpp
+    checkpoint/lmdb_view.cpp
+    checkpoint/mapped_file.cpp
     checkpoint/page_check.cpp
     checkpoint/record_checksum.cpp
     checkpoint/scrub.cpp
+    checkpoint/tree_pages.cpp
     directory/data_directory.cpp
     directory/identity.cpp
     directory/repair_marker.cpp

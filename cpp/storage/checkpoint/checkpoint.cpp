@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <array>
 #include <utility>
 
 #include "base/check.hpp"
@@ -18,6 +19,23 @@ namespace {
 constexpr std::uint16_t kMetaVersion = 3;
 
 std::string name_of(std::uint64_t number) { return Environment::name_of(number); }
+
+Status write_changes(const Memtable& changes, const std::shared_ptr<Environment>& environment,
+                     WriteTransaction& transaction) {
+  const auto view = ReadTransaction::begin(environment);
+  KV_TRY(view);
+  if (changes.is_cleared()) KV_TRY(transaction.clear());
+  for (std::size_t i = 0; i < kv::kSpaceCount; ++i) {
+    const auto space = static_cast<kv::Space>(i);
+    EntryPrefetcher prefetcher(*view, changes, space);
+    for (const MemtableEntry& entry : changes.ordered(space)) {
+      prefetcher.advance();
+      KV_TRY(entry.is_tombstone() ? transaction.erase(space, entry.key())
+                                  : transaction.put(space, entry.key(), entry.value()));
+    }
+  }
+  return {};
+}
 
 }  // namespace
 
@@ -66,6 +84,22 @@ Result<std::optional<CheckpointMeta>> read_checkpoint_meta(const ReadTransaction
     if (!meta) return std::unexpected(std::move(meta).error());
     return std::optional(std::move(*meta));
   });
+}
+
+EntryPrefetcher::EntryPrefetcher(const ReadTransaction& view, const Memtable& changes,
+                                 kv::Space space)
+    : view_(view),
+      space_(space),
+      end_(changes.ordered(space).end()),
+      next_(changes.hides_lower_layers(space) ? end_ : changes.ordered(space).begin()) {}
+
+void EntryPrefetcher::advance() {
+  constexpr std::size_t kBatchKeys = 128;  // enough reads to keep an SSD busy
+  if (position_++ % kBatchKeys != 0) return;
+  std::array<BytesView, kBatchKeys> keys;
+  std::size_t count = 0;
+  for (; count < kBatchKeys && next_ != end_; ++next_) keys[count++] = next_->key();
+  view_.prefetch_keys(space_, std::span(keys).first(count));
 }
 
 CheckpointStore::CheckpointStore(Disk& disk) : disk_(disk) {}
@@ -161,14 +195,7 @@ Status CheckpointStore::write(const CheckpointJob& job) {
   auto transaction = WriteTransaction::begin(*environment_);
   if (!transaction) return std::unexpected(std::move(transaction).error());
   transaction->limit_memory(job.max_dirty_bytes);
-  if (job.frozen->is_cleared()) KV_TRY(transaction->clear());
-  for (std::size_t i = 0; i < kv::kSpaceCount; ++i) {
-    const auto space = static_cast<kv::Space>(i);
-    for (const MemtableEntry& entry : job.frozen->ordered(space)) {
-      KV_TRY(entry.is_tombstone() ? transaction->erase(space, entry.key())
-                                  : transaction->put(space, entry.key(), entry.value()));
-    }
-  }
+  KV_TRY(write_changes(*job.frozen, environment_, *transaction));
   if (mutated(Mutant::kAppliedOutsideCheckpoint)) {
     KV_TRY(transaction->commit());
     transaction = WriteTransaction::begin(*environment_);

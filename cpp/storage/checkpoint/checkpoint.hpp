@@ -50,6 +50,21 @@ struct CheckpointJob {
   std::uint64_t max_dirty_bytes = UINT64_MAX;              // memory for modified pages
 };
 
+// Reads the stored records that a memtable replaces in batches, ahead of a loop over its entries.
+class EntryPrefetcher {
+ public:
+  EntryPrefetcher(const ReadTransaction& view, const Memtable& changes, kv::Space space);
+  // Must be called before each entry.
+  void advance();
+
+ private:
+  const ReadTransaction& view_;
+  kv::Space space_;
+  EntryOrder::Iterator end_;
+  EntryOrder::Iterator next_;
+  std::size_t position_ = 0;
+};
+
 // Thread-safety: must be used by one thread at a time, normally the checkpointer. The environment
 // is shared with the table's owner, which reads it through its own transaction.
 class CheckpointStore {

@@ -16,8 +16,6 @@ constexpr BytesView kMetaKey = "meta";
 constexpr std::string_view kCorruptPages = "corrupt page on the path to a record";
 constexpr std::string_view kChecksumMismatch = "record checksum mismatch";
 
-// Records of at least this size are verified only once per read transaction.
-constexpr std::size_t kLargeRecordBytes = std::size_t{16} << 10U;
 constexpr std::size_t kMaxVerifiedRecords = 65'536;
 
 std::uint8_t space_id(kv::Space space) { return static_cast<std::uint8_t>(space); }

@@ -37,6 +37,14 @@ class ReadTransaction {
   [[nodiscard]] std::optional<BytesView> get(kv::Space space, BytesView key) const;
   [[nodiscard]] std::optional<BytesView> meta() const;
 
+  // See TreeView.
+  [[nodiscard]] bool request(kv::Space space, BytesView key) const {
+    return view_->request(std::to_underlying(space), key);
+  }
+  void prefetch_keys(kv::Space space, std::span<const BytesView> keys) const {
+    view_->prefetch_keys(std::to_underlying(space), keys);
+  }
+
   [[nodiscard]] TreeUsage usage() const { return view_->usage(); }
 
   // Moves to the newest commit.
@@ -70,6 +78,8 @@ class ReadCursor {
   // Positions the cursor at the first key >= `from`.
   void seek(BytesView from);
   void next();
+  // See TreeCursor. Requires: valid().
+  [[nodiscard]] bool request_next() { return cursor_->request_next(); }
   [[nodiscard]] bool valid() const { return valid_; }
   [[nodiscard]] BytesView key() const { return record_.key; }
   [[nodiscard]] BytesView value() const { return value_; }

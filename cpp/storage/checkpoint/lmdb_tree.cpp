@@ -4,7 +4,6 @@
 #include <lmdb.h>
 #include <sys/mman.h>
 #include <sys/stat.h>
-#include <unistd.h>
 
 #include <algorithm>
 #include <array>
@@ -14,13 +13,12 @@
 #include <cstring>
 #include <utility>
 
-#include "base/check.hpp"
 #include "base/codec.hpp"
 #include "kv/table/table.hpp"
 #include "storage/checkpoint/closed_marker.hpp"
 #include "storage/checkpoint/lmdb_spill.hpp"
+#include "storage/checkpoint/lmdb_view.hpp"
 #include "storage/checkpoint/page_check.hpp"
-#include "storage/checkpoint/read_ahead.hpp"
 #include "storage/checkpoint/record_checksum.hpp"
 #include "storage/file_mode.hpp"
 #include "storage/posix_disk.hpp"
@@ -33,7 +31,7 @@ constexpr unsigned int kMaxReaders = 64;
 constexpr std::uint64_t kLockFileBytes = 8192;
 // Database names by space, followed by that of kMetaSpace. Part of the file format.
 constexpr auto kDatabaseNames = [] {
-  std::array<const char*, kv::kSpaceCount + 1> names{};
+  PerDatabase<const char*> names{};
   std::ranges::transform(kv::kSpaces, names.begin(), &kv::SpaceSpec::name);
   names.back() = "meta";
   return names;
@@ -57,12 +55,6 @@ std::uint64_t largest_map_bytes() {
   }
   return kMinMapBytes;
 }
-
-constexpr std::size_t database_index(std::uint8_t space) {
-  return space == kMetaSpace ? kv::kSpaceCount : space;
-}
-
-using Databases = std::array<MDB_dbi, kDatabaseNames.size()>;
 
 Error lmdb_error(const std::string& what, const std::string& path, int rc) {
   const std::string context = fmt::format("{} {}", what, path);
@@ -88,14 +80,6 @@ Status lmdb_status(int rc, const char* what, const std::string& path) {
   return std::unexpected(lmdb_error(what, path, rc));
 }
 
-// LMDB reports some damage, such as a zeroed leaf under a cursor, by a failed assertion. It would
-// abort the process if this function returned.
-[[noreturn]] void on_lmdb_assertion(MDB_env* handle, const char* message) {
-  const char* directory = "";
-  ::mdb_env_get_path(handle, &directory);
-  throw kv::CorruptRecord(fmt::format("{}/{}: {}", directory, kDataFile, message));
-}
-
 // Runs an LMDB call that may write pages. A full file system causes a short write, which LMDB
 // reports as EIO although errno is not set.
 template <typename Operation>
@@ -105,145 +89,11 @@ int run_write(const Operation& operation) {
   return rc == EIO && errno == 0 ? ENOSPC : rc;
 }
 
-MDB_val to_val(BytesView bytes) {
-  // LMDB does not modify input keys and values, so the cast is safe.
-  return {bytes.size(), const_cast<char*>(bytes.data())};
-}
-
-BytesView to_view(const MDB_val& val) {
-  return {static_cast<const char*>(val.mv_data), val.mv_size};
-}
-
-LookupResult to_lookup_result(int rc) {
-  if (rc == 0) return LookupResult::kFound;
-  return rc == MDB_NOTFOUND || rc == MDB_BAD_VALSIZE ? LookupResult::kNotFound
-                                                     : LookupResult::kCorrupt;
-}
-
-// Starts reading a range of the map. The range may extend beyond the end of the file.
-void prefetch_range(const char* begin, std::size_t bytes) {
-  if (bytes == 0) return;
-  const auto page_bytes = static_cast<std::size_t>(::getpagesize());
-  const std::size_t offset = std::bit_cast<std::uintptr_t>(begin) % page_bytes;
-  // Linux truncates each request to the device's read-ahead size, by default 128 KiB.
-  constexpr std::size_t kRequestBytes = 128U << 10U;
-  char* const first_page = const_cast<char*>(begin) - offset;
-  for (std::size_t pos = 0; pos < offset + bytes; pos += kRequestBytes) {
-    ::madvise(first_page + pos, std::min(kRequestBytes, offset + bytes - pos), MADV_WILLNEED);
-  }
-}
-
-LookupResult move_cursor(MDB_cursor* cursor, MDB_cursor_op operation, TreeRecord& record) {
-  MDB_val key = to_val(record.key);
-  MDB_val value{};
-  const int rc = ::mdb_cursor_get(cursor, &key, &value, operation);
-  if (rc == 0) record = {to_view(key), to_view(value)};
-  return to_lookup_result(rc);
-}
-
-// Leaves the cursor at the first of the records that it returns.
-TreeSearch search_tree(MDB_cursor* cursor, BytesView key) {
-  TreeSearch search;
-  TreeRecord record{key, {}};
-  LookupResult found = move_cursor(cursor, key.empty() ? MDB_FIRST : MDB_SET_RANGE, record);
-  if (found == LookupResult::kFound) search.at_or_after = record;
-  const int order = search.at_or_after ? record.key.compare(key) : 1;
-  search.is_match = order == 0;
-  search.is_corrupt = found == LookupResult::kCorrupt || order < 0;
-  if (search.is_match || search.is_corrupt) return search;
-  found = move_cursor(cursor, search.at_or_after ? MDB_PREV : MDB_LAST, record);
-  if (found == LookupResult::kFound) search.before = record;
-  search.is_corrupt = found == LookupResult::kCorrupt || (search.before && record.key >= key);
-  return search;
-}
-
-class LmdbCursor final : public TreeCursor {
- public:
-  LmdbCursor(MDB_txn* transaction, MDB_dbi database) {
-    const int rc = ::mdb_cursor_open(transaction, database, &cursor_);
-    if (rc == MDB_BAD_TXN) on_lmdb_assertion(::mdb_txn_env(transaction), "a page is corrupt");
-    KV_CHECK(rc == 0, "mdb_cursor_open failed");
-  }
-  ~LmdbCursor() override { ::mdb_cursor_close(cursor_); }
-  LmdbCursor(const LmdbCursor&) = delete;
-  LmdbCursor& operator=(const LmdbCursor&) = delete;
-
-  TreeSearch seek(BytesView from) override {
-    TreeSearch search = find(from);
-    if (search.before && search.at_or_after) {
-      TreeRecord record;
-      search.is_corrupt |= move_cursor(cursor_, MDB_NEXT, record) != LookupResult::kFound;
-    }
-    return search;
-  }
-  LookupResult next(TreeRecord& record) override {
-    const LookupResult found = move_cursor(cursor_, MDB_NEXT, record);
-    if (found == LookupResult::kFound) {
-      prefetch_range(record.stored.data() + record.stored.size(),
-                     read_ahead_.advance(record.stored));
-    }
-    return found;
-  }
-  TreeSearch find(BytesView key) {
-    // Start at the root, because LMDB does not check the page of the previous search again.
-    const int rc = ::mdb_cursor_renew(::mdb_cursor_txn(cursor_), cursor_);
-    TreeSearch search = rc == 0 ? search_tree(cursor_, key) : TreeSearch{};
-    search.is_corrupt |= rc != 0;
-    return search;
-  }
-
- private:
-  MDB_cursor* cursor_ = nullptr;
-  ReadAhead read_ahead_;
-};
-
-class LmdbView final : public TreeView {
- public:
-  LmdbView(MDB_txn* transaction, const Databases& databases)
-      : transaction_(transaction), databases_(databases) {}
-  ~LmdbView() override { ::mdb_txn_abort(transaction_); }
-  LmdbView(const LmdbView&) = delete;
-  LmdbView& operator=(const LmdbView&) = delete;
-
-  TreeSearch find(std::uint8_t space, BytesView key) const override {
-    std::optional<LmdbCursor>& cursor = cursors_[database_index(space)];
-    if (!cursor) cursor.emplace(transaction_, databases_[database_index(space)]);
-    return cursor->find(key);
-  }
-  std::unique_ptr<TreeCursor> new_cursor(std::uint8_t space) const override {
-    return std::make_unique<LmdbCursor>(transaction_, databases_[database_index(space)]);
-  }
-  void prefetch(BytesView stored) const override { prefetch_range(stored.data(), stored.size()); }
-  TreeUsage usage() const override {
-    TreeUsage result;
-    for (const MDB_dbi database : databases_) {
-      MDB_stat stat{};
-      if (::mdb_stat(transaction_, database, &stat) != 0) continue;
-      const std::size_t pages = stat.ms_branch_pages + stat.ms_leaf_pages + stat.ms_overflow_pages;
-      result.used_bytes += pages * stat.ms_psize;
-      // In the worst case, a commit copies one page per changed record. The page size is that of
-      // the kernel that created the file, up to 32 KiB.
-      result.write_overhead_bytes = stat.ms_psize;
-    }
-    int file = -1;
-    struct stat info{};
-    if (::mdb_env_get_fd(::mdb_txn_env(transaction_), &file) == 0 && ::fstat(file, &info) == 0) {
-      result.file_bytes = static_cast<std::uint64_t>(info.st_size);
-    }
-    return result;
-  }
-
- private:
-  MDB_txn* transaction_;
-  Databases databases_;
-  // For find(). A cursor of a read transaction may be closed after the transaction.
-  mutable std::array<std::optional<LmdbCursor>, kDatabaseNames.size()> cursors_;
-};
-
 class LmdbWriter final : public TreeWriter {
  public:
-  LmdbWriter(MDB_txn* transaction, const Databases& databases, std::string path)
-      : transaction_(transaction), databases_(databases), path_(std::move(path)) {}
+  LmdbWriter(MDB_txn* transaction, const Databases& databases, const MappedFile& file,
+             std::string path)
+      : transaction_(transaction), databases_(databases), file_(file), path_(std::move(path)) {}
   ~LmdbWriter() override {
     if (transaction_ == nullptr) return;
     ::mdb_txn_abort(transaction_);
@@ -322,7 +172,8 @@ class LmdbWriter final : public TreeWriter {
   // The search is verified, because a misplaced write would hide a corrupt key from later reads.
   [[nodiscard]] Result<bool> subtract_old_record(std::uint8_t space, BytesView key) {
     const TreeSearch search = search_tree(cursors_[database_index(space)], key);
-    const auto is_intact = [space](const std::optional<TreeRecord>& record) {
+    const auto is_intact = [&](const std::optional<TreeRecord>& record) {
+      if (record && record->stored.size() >= kLargeRecordBytes) file_.prefetch(record->stored);
       return !record || checked_value(space, record->key, record->stored);
     };
     if (search.is_corrupt || !is_intact(search.before) || !is_intact(search.at_or_after)) {
@@ -359,6 +210,7 @@ class LmdbWriter final : public TreeWriter {
 
   MDB_txn* transaction_;
   Databases databases_;
+  const MappedFile& file_;
   std::string path_;
   // Keys arrive in order, so a cursor is often on the right page already. LMDB closes the cursors
   // with the transaction.
@@ -389,6 +241,7 @@ class LmdbTree final : public Tree {
     int rc = ENOMEM;
     for (; rc == ENOMEM && bytes >= kMinMapBytes; bytes /= 2) rc = open_environment(bytes);
     if (rc == 0) rc = open_databases();
+    if (rc == 0) rc = find_map();
     // The previous process may have been killed while its last commit was being synced.
     if (rc == 0) rc = ::mdb_env_sync(handle_.get(), 1);
     return lmdb_status(rc, "cannot open the checkpoint", path_);
@@ -398,15 +251,16 @@ class LmdbTree final : public Tree {
     MDB_txn* transaction = nullptr;
     KV_TRY(lmdb_status(::mdb_txn_begin(handle_.get(), nullptr, MDB_RDONLY, &transaction),
                        "cannot read the checkpoint", path_));
-    auto view = std::make_unique<LmdbView>(transaction, databases_);
-    KV_TRY(load_roots(transaction));
-    return view;
+    LmdbTransaction owner(transaction, ::mdb_txn_abort);
+    const auto roots = load_roots(transaction);
+    KV_TRY(roots);
+    return make_lmdb_view(std::move(owner), databases_, *roots, *file_);
   }
   Result<std::unique_ptr<TreeWriter>> begin_write() override {
     MDB_txn* transaction = nullptr;
     KV_TRY(lmdb_status(::mdb_txn_begin(handle_.get(), nullptr, 0, &transaction),
                        "cannot write the checkpoint", path_));
-    auto writer = std::make_unique<LmdbWriter>(transaction, databases_, path_);
+    auto writer = std::make_unique<LmdbWriter>(transaction, databases_, *file_, path_);
     KV_TRY(load_roots(transaction));
     KV_TRY(writer->begin());
     return writer;
@@ -417,7 +271,8 @@ class LmdbTree final : public Tree {
  private:
   // LMDB looks up a database by name when a transaction first uses it. If that name is corrupt, it
   // reports every key as missing.
-  [[nodiscard]] Status load_roots(MDB_txn* transaction) const {
+  [[nodiscard]] Result<PerDatabase<lmdb::Database>> load_roots(MDB_txn* transaction) const {
+    PerDatabase<lmdb::Database> roots;
     for (std::size_t i = 0; i < kDatabaseNames.size(); ++i) {
       MDB_val name = to_val(kDatabaseNames[i]);
       MDB_val root{};
@@ -426,8 +281,21 @@ class LmdbTree final : public Tree {
           ::mdb_get(transaction, main_database_, &name, &root) != 0) {
         return fail(ErrorCode::kCorruption, fmt::format("{}: corrupt list of databases", path_));
       }
+      if (root.mv_size == lmdb::Database::kBytes) roots[i] = lmdb::load_database(to_view(root), 0);
     }
-    return {};
+    return roots;
+  }
+  [[nodiscard]] int find_map() {
+    MDB_txn* transaction = nullptr;
+    if (const int rc = ::mdb_txn_begin(handle_.get(), nullptr, MDB_RDONLY, &transaction)) return rc;
+    const LmdbTransaction owner(transaction, ::mdb_txn_abort);
+    int descriptor = -1;
+    MDB_stat stat{};
+    ::mdb_env_get_fd(handle_.get(), &descriptor);
+    ::mdb_env_stat(handle_.get(), &stat);
+    const BytesView map = find_lmdb_map(transaction, main_database_, descriptor);
+    file_ = std::make_unique<MappedFile>(descriptor, map, stat.ms_psize);
+    return 0;
   }
   [[nodiscard]] int open_environment(std::uint64_t map_bytes) {
     MDB_env* handle = nullptr;
@@ -457,7 +325,8 @@ class LmdbTree final : public Tree {
   std::string path_;  // data file path, for error messages
   TreeCheck check_;
   std::unique_ptr<MDB_env, void (*)(MDB_env*)> handle_{nullptr, ::mdb_env_close};
-  MDB_dbi main_database_ = 0;  // lists the others
+  std::unique_ptr<MappedFile> file_;  // must not outlive handle_
+  MDB_dbi main_database_ = 0;         // lists the others
   Databases databases_{};
 };
 

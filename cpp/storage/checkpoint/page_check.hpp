@@ -9,7 +9,7 @@
 // the branch pages first, and then the leaves and the large values in file order, with large
 // requests.
 //
-// This is the only code that knows LMDB's file layout (page_format.hpp). It never writes.
+// The check relies on LMDB's file layout (page_format.hpp). It never writes.
 #pragma once
 
 #include <cstddef>

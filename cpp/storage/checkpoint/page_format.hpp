@@ -1,7 +1,8 @@
-// The parts of LMDB 0.9's 64-bit page layout that check_pages() needs.
+// The parts of LMDB 0.9's 64-bit page layout that check_pages() and TreePages need.
 // Source: liblmdb's mdb.c (MDB_page, MDB_node, MDB_db, MDB_meta).
 #pragma once
 
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <cstring>
@@ -129,6 +130,13 @@ inline Node load_node(BytesView page, std::size_t offset) {
   node.value_bytes = low | high << 16U;
   node.child = low | high << 16U | static_cast<std::uint64_t>(node.flags) << 32U;
   return node;
+}
+
+// Returns the offset of a node, limited so that its header is within the page.
+// Requires: page.size() >= kPageHeaderBytes + 2 * (index + 1).
+inline std::size_t node_offset(BytesView page, std::size_t index) {
+  return std::min<std::size_t>(load<std::uint16_t>(page, kPageHeaderBytes + 2 * index),
+                               page.size() - kNodeHeaderBytes);
 }
 
 // Returns the key of the node at `offset`, truncated at the end of the page.

@@ -11,6 +11,7 @@
 #include <cstdint>
 #include <memory>
 #include <optional>
+#include <span>
 
 #include "base/bytes.hpp"
 #include "base/result.hpp"
@@ -22,6 +23,9 @@ inline constexpr const char* kDataFile = "data.mdb";
 
 // The maximum size of that file.
 inline constexpr std::uint64_t kMaxTreeBytes = 1ULL << 40U;
+
+// Records of at least this size are prefetched, and verified only once per read transaction.
+inline constexpr std::size_t kLargeRecordBytes = std::size_t{16} << 10U;
 
 struct TreeRecord {
   BytesView key;
@@ -71,6 +75,8 @@ class TreeCursor {
   [[nodiscard]] virtual TreeSearch seek(BytesView from) = 0;
   // Requires: the previous call found a record.
   [[nodiscard]] virtual LookupResult next(TreeRecord& record) = 0;
+  // Like TreeView::request(), for next(). The longer the scan, the more pages it requests.
+  [[nodiscard]] virtual bool request_next() { return true; }
 };
 
 // A snapshot of one commit. Returned bytes are valid until the view is destroyed. Pages freed by
@@ -82,6 +88,14 @@ class TreeView {
   [[nodiscard]] virtual std::unique_ptr<TreeCursor> new_cursor(std::uint8_t space) const = 0;
   // Hints that all of a large record is about to be read.
   virtual void prefetch(BytesView /*stored*/) const {}
+  // Hints that `keys` are about to be read or written. May wait while their pages are read
+  // together.
+  virtual void prefetch_keys(std::uint8_t /*space*/, std::span<const BytesView> /*keys*/) const {}
+  // Returns true if a search for `key` and reading the records that it returns would not wait for
+  // the disk. Otherwise starts the next of those reads, so a caller must ask again. Never waits.
+  [[nodiscard]] virtual bool request(std::uint8_t /*space*/, BytesView /*key*/) const {
+    return true;
+  }
   [[nodiscard]] virtual TreeUsage usage() const = 0;
 };
 

@@ -28,7 +28,6 @@ kv_test(storage
     flat_tree_test.cpp
     layered_table_test.cpp
     memtable_test.cpp
-    read_ahead_test.cpp
     restored_directory_test.cpp
     scrub_test.cpp
     snapshot_test.cpp
