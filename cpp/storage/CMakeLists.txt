@@ -42,4 +42,4 @@ kv_layer(storage
     wal/wal_salvage.cpp
     wal/wal_segments.cpp
   DEPENDS base raft kv absl::btree absl::flat_hash_map absl::flat_hash_set
-  PRIVATE_DEPENDS fmt::fmt kvcluster::dep_lmdb)
+  PRIVATE_DEPENDS fmt::fmt kvcluster::dep_lmdb Threads::Threads)

@@ -34,6 +34,7 @@ kv_test(storage
     store_crash_test.cpp
     store_repair_test.cpp
     store_test.cpp
+    tree_pages_test.cpp
   DEPENDS disk storage fmt::fmt)
 if(CMAKE_CROSSCOMPILING_EMULATOR)
   target_sources(storage_test PRIVATE small_lmdb_map.cpp)
