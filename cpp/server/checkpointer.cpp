@@ -57,6 +57,7 @@ void Checkpointer::run() {
       written->elapsed = monotonic_now() - begin;
     }
     report_(std::move(*report));
+    worker_.encode_ahead();
   }
 }
 

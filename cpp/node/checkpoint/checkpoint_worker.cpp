@@ -62,7 +62,8 @@ Result<raft::SnapshotChunk> CheckpointWorker::read_chunk(const raft::SnapshotRea
     }
     auto opened = store_.open_snapshot();
     if (!opened) return std::unexpected(std::move(opened).error());
-    outgoing = {.reader = std::move(*opened), .check = std::make_unique<storage::SnapshotCheck>()};
+    outgoing = {.reader = std::move(*opened),
+                .check = std::make_unique<storage::SnapshotCheck>(storage::StreamDigest::kSkip)};
   }
   auto chunk = reader->read(read.offset, chunk_bytes_);
   if (!chunk) return std::unexpected(std::move(chunk).error());

@@ -119,6 +119,10 @@ class CheckpointWorker {
       : store_(store), chunk_bytes_(chunk_bytes), may_preallocate_(std::move(may_preallocate)) {}
 
   [[nodiscard]] std::optional<CheckpointerReport> perform(CheckpointerJob job);
+  // Prepares the next chunk of each snapshot while its receiver stores the last one. Optional.
+  void encode_ahead() {
+    for (const auto& [peer, outgoing] : outgoing_) outgoing.reader->encode_ahead(chunk_bytes_);
+  }
 
  private:
   using OptionalReport = std::optional<CheckpointerReport>;
@@ -158,7 +162,8 @@ class CheckpointWorker {
   struct IncomingSnapshot {
     raft::EntryId last;
     std::unique_ptr<storage::SnapshotWriter> writer;
-    std::unique_ptr<storage::SnapshotCheck> check = std::make_unique<storage::SnapshotCheck>();
+    std::unique_ptr<storage::SnapshotCheck> check = std::make_unique<storage::SnapshotCheck>(
+        storage::StreamDigest::kSkip);  // the writer verifies it
   };
   std::optional<IncomingSnapshot> incoming_;
 };

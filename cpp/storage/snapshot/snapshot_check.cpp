@@ -6,8 +6,8 @@
 
 namespace kvcluster::storage {
 
-SnapshotCheck::SnapshotCheck()
-    : parser_(ClusterId{}, [this](const SnapshotRecord& record) { return add(record); }) {}
+SnapshotCheck::SnapshotCheck(StreamDigest digest)
+    : parser_(ClusterId{}, [this](const SnapshotRecord& record) { return add(record); }, digest) {}
 
 Status SnapshotCheck::feed(BytesView data) {
   bytes_ += data.size();

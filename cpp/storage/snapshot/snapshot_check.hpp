@@ -33,7 +33,8 @@ struct SnapshotSummary {
 
 class SnapshotCheck {
  public:
-  SnapshotCheck();
+  SnapshotCheck() : SnapshotCheck(StreamDigest::kVerify) {}
+  explicit SnapshotCheck(StreamDigest digest);
   // Not copyable, because the parser's callback captures `this`.
   SnapshotCheck(const SnapshotCheck&) = delete;
   SnapshotCheck& operator=(const SnapshotCheck&) = delete;

@@ -35,7 +35,7 @@ Status SnapshotParser::parse_buffered() {
     if (!record) return std::unexpected(record.error());
     if (!*record) break;
     KV_TRY(handle_record(**record));
-    hash_.update(start.substr(0, start.size() - in.size()));
+    if (digest_ == StreamDigest::kVerify) hash_.update(start.substr(0, start.size() - in.size()));
   }
   unparsed_.erase(0, unparsed_.size() - in.size());
   return {};
@@ -66,7 +66,7 @@ Status SnapshotParser::handle_record(const SnapshotRecord& record) {
 
 Status SnapshotParser::parse_trailer(BytesView in) {
   hash_.update(in.substr(0, kTrailerBytes - 32));
-  if (hash_.digest().view() != in.substr(kTrailerBytes - 32)) {
+  if (digest_ == StreamDigest::kVerify && hash_.digest().view() != in.substr(kTrailerBytes - 32)) {
     return fail(ErrorCode::kCorruption, "the snapshot is corrupt: digest mismatch");
   }
   Decoder decoder(in.substr(1));

@@ -14,6 +14,9 @@
 
 namespace kvcluster::storage {
 
+// The digest is most of the cost of parsing. It may be skipped if another parser verifies it.
+enum class StreamDigest : std::uint8_t { kVerify, kSkip };
+
 class SnapshotParser {
  public:
   // Called for each record in order. The record is valid only during the call. An error stops the
@@ -21,7 +24,8 @@ class SnapshotParser {
   using Sink = std::function<Status(const SnapshotRecord&)>;
 
   // The snapshot must come from `cluster`. An all-zero ID accepts any cluster.
-  SnapshotParser(const ClusterId& cluster, Sink sink) : cluster_(cluster), sink_(std::move(sink)) {}
+  SnapshotParser(const ClusterId& cluster, Sink sink, StreamDigest digest = StreamDigest::kVerify)
+      : cluster_(cluster), sink_(std::move(sink)), digest_(digest) {}
 
   // Parses the next chunk, which may have any size. Input after an error or after the trailer is
   // rejected.
@@ -44,6 +48,7 @@ class SnapshotParser {
 
   ClusterId cluster_;
   Sink sink_;
+  StreamDigest digest_;
   Bytes unparsed_;
   Blake2b256 hash_;
   std::optional<SnapshotHeader> header_;

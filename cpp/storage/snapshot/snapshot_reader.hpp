@@ -40,6 +40,10 @@ class SnapshotReader {
   // earlier transfer.
   // Errors: kInvalidArgument if `offset` is out of range; kCorruption. Restart with a new reader.
   [[nodiscard]] Result<Chunk> read(std::uint64_t offset, std::size_t max_bytes);
+  // Encodes the chunk after the last one that was read. The next read() reports any error.
+  void encode_ahead(std::size_t chunk_bytes) {
+    static_cast<void>(fill(last_offset_ - buffer_offset_ + 2 * chunk_bytes));
+  }
 
  private:
   SnapshotReader(ReadTransaction view, CheckpointMeta meta);

@@ -120,6 +120,19 @@ TEST_P(SnapshotTest, StreamIsIndependentOfChunkSize) {
   }
 }
 
+TEST_P(SnapshotTest, EncodingAheadDoesNotChangeStream) {
+  const Bytes stream = make_stream();
+  const auto reader = SnapshotReader::open(source.store->environment(), kCluster).value();
+  for (std::size_t offset = 0; offset < stream.size(); offset += 50) {
+    for (int attempt = 0; attempt < 2; ++attempt) {
+      const auto chunk = reader->read(offset, 50).value();
+      EXPECT_EQ(chunk.data.view(), stream.substr(offset, 50));
+      EXPECT_EQ(chunk.done, offset + 50 >= stream.size());
+      reader->encode_ahead(50);
+    }
+  }
+}
+
 TEST_P(SnapshotTest, EmptySnapshot) {
   make_old_state();
   source.SetUp();
