@@ -6,7 +6,9 @@
 #include <absl/functional/function_ref.h>
 
 #include <cstdint>
+#include <functional>
 #include <optional>
+#include <span>
 #include <utility>
 #include <vector>
 
@@ -21,6 +23,8 @@ struct ExportOptions {
   WallMillis wall_ms = 0;
   bool new_listpacks = false;    // see kv::rdb::ListpackWriter
   bool drop_field_ttls = false;  // makes the fields permanent, so that version 10 suffices
+  // If set, receives keys of kv::Space::kPage before they are read.
+  std::function<void(std::span<const BytesView>)> prefetch_pages = nullptr;
 };
 
 struct ExportSummary {

@@ -3,6 +3,9 @@
 
 #include <gtest/gtest.h>
 
+#include <algorithm>
+
+#include "kv/big_endian.hpp"
 #include "kv/codec/request_format.hpp"
 #include "kv/commands/command_table.hpp"
 #include "kv/table/map_table.hpp"
@@ -36,6 +39,28 @@ TEST_F(RdbExport, SplitsALargeElementIntoChunks) {
   });
   EXPECT_EQ(summary.keys, 1U);
   EXPECT_TRUE(file.contains(element));
+}
+
+TEST_F(RdbExport, PrefetchesEachPageOfCollectionsOnceAndInBatches) {
+  for (int i = 0; i < 900; ++i) {
+    apply({.operation = kv::Operation::kListPush,
+           .args = {std::to_string(i / 3), Bytes(i % 3 == 0 ? 5000 : 400, 'x')}});
+  }
+  std::vector<Bytes> prefetched;
+  std::size_t batches = 0;
+  const auto prefetch = [&](std::span<const BytesView> keys) {
+    for (const BytesView key : keys) prefetched.emplace_back(key);
+    ++batches;
+  };
+  EXPECT_EQ(export_rdb(state_, {.prefetch_pages = prefetch}, [](BytesView) {}).keys, 300U);
+  std::vector<Bytes> stored;
+  table_.scan(kv::Space::kPage, kv::big_endian_bytes(1), [&](BytesView key, BytesView) {
+    stored.emplace_back(key);
+    return true;
+  });
+  std::ranges::sort(prefetched);
+  EXPECT_EQ(prefetched, stored);
+  EXPECT_LT(batches, stored.size() / 32);
 }
 
 TEST_F(RdbExport, IncludesPendingPops) {
