@@ -116,7 +116,7 @@ bool TreePages::should_prefetch() {
 TreePages::Outside TreePages::visit_key(std::uint64_t number, std::size_t height, BytesView key,
                                         std::size_t max_value_pages) {
   const BytesView page = pages(number, 1);
-  const std::size_t count = visit(page) ? count_nodes(page, height) : 0;
+  const std::size_t count = visit_page(number) ? count_nodes(page, height) : 0;
   if (count == 0) return Outside::kNone;
   const std::size_t after = first_node_after(page, height, key);
   if (height == 1) {
@@ -163,6 +163,18 @@ void TreePages::visit_after(std::uint64_t number, std::size_t height, BytesView 
     spend(value.size() / page.size());
   }
   if (key.empty()) spend(1);
+}
+
+// A system call costs as much as a whole lookup. Lookups share the upper levels, and the kernel
+// evicts a page that was just used last, so its answer is reused for a moment.
+bool TreePages::visit_page(std::uint64_t number) {
+  constexpr auto kAnswerLifetime = std::chrono::milliseconds(10);
+  const auto now = std::chrono::steady_clock::now();
+  SeenPage& seen = seen_[number % seen_.size()];
+  if (seen.number == number && now - seen.at < kAnswerLifetime) return true;
+  if (!visit(pages(number, 1))) return false;
+  seen = {number, now};
+  return true;
 }
 
 // A large value is checked in full once, and then at both ends, so that STRLEN stays cheap.

@@ -9,7 +9,9 @@
 
 #include <absl/container/flat_hash_set.h>
 
+#include <array>
 #include <bit>
+#include <chrono>
 #include <cstddef>
 #include <cstdint>
 #include <span>
@@ -44,6 +46,10 @@ class TreePages {
  private:
   // The neighbor of a missing key that lies outside of a subtree.
   enum class Outside : std::uint8_t { kNone, kBefore, kAfter };
+  struct SeenPage {
+    std::uint64_t number = lmdb::kNoPage;
+    std::chrono::steady_clock::time_point at{};
+  };
   struct Window {
     std::size_t pages = 0;  // left to visit; the next record is visited in any case
     std::size_t max_value_pages = SIZE_MAX;
@@ -54,6 +60,7 @@ class TreePages {
   Outside visit_key(std::uint64_t number, std::size_t height, BytesView key,
                     std::size_t max_value_pages);
   void visit_after(std::uint64_t number, std::size_t height, BytesView key, Window& window);
+  bool visit_page(std::uint64_t number);
   void visit_value(BytesView range);
   bool visit(BytesView range);
 
@@ -74,6 +81,7 @@ class TreePages {
   BytesView contents_;
   lmdb::Database tree_;
   std::vector<BytesView> missing_;
+  std::array<SeenPage, 256> seen_{};  // in memory; indexed by page number, modulo the size
   absl::flat_hash_set<const char*> resident_values_;  // large ones that were entirely in memory
 
   bool is_cold_ = false;            // the last prefetch found a missing page

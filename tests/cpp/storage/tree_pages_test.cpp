@@ -130,6 +130,7 @@ TEST_P(TreePagesTest, RequestedSearchDoesNotWait) {
   int waits = 0;
   std::size_t cold = 0;
   for (const Bytes& key : keys) {
+    ASSERT_TRUE(view->renew());  // forgets the pages that were just seen
     evict();
     waits += waits_for_disk([&] {
       if (!view->request(kSpace, key)) ++cold;
@@ -140,6 +141,15 @@ TEST_P(TreePagesTest, RequestedSearchDoesNotWait) {
   EXPECT_GT(cold, keys.size() / 2);
   EXPECT_LE(waits, kStrayFaults);
   EXPECT_TRUE(view->request(kv::Space::kPage, "in an empty tree"));
+}
+
+TEST_P(TreePagesTest, EvictionOfRecentlySeenPageIsNoticed) {
+  fill(600, {inline_bytes()});
+  await(key_of(300));
+  EXPECT_TRUE(eventually([&] {
+    evict();
+    return !view->request(kSpace, key_of(300));
+  }));
 }
 
 TEST_P(TreePagesTest, LargeValueIsRequestedEntirelyAfterEachEviction) {
