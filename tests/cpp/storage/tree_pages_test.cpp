@@ -88,11 +88,12 @@ class TreePagesTest : public ::testing::TestWithParam<std::size_t> {
     return ::mincore(std::bit_cast<void*>(page), 1, &flags) == 0 && (flags & 1U) != 0;
   }
   static bool eventually(const auto& condition) {
-    for (int i = 0; i < 300'000; ++i) {
-      if (condition()) return true;
-      std::this_thread::sleep_for(std::chrono::microseconds(100));
+    const auto deadline = std::chrono::steady_clock::now() + std::chrono::seconds(60);
+    while (!condition()) {
+      if (std::chrono::steady_clock::now() > deadline) return false;
+      std::this_thread::yield();  // the kernel does not signal the end of a read
     }
-    return false;
+    return true;
   }
   bool become_resident(std::size_t first, std::size_t count) const {
     return std::ranges::all_of(std::span(values).subspan(first, count), [](BytesView value) {
