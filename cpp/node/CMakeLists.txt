@@ -1,7 +1,7 @@
 kv_layer(node
   SOURCES
     directory_state.cpp replica_runner.cpp log_writer.cpp stream_entry_log.cpp node.cpp phase.cpp quota.cpp
-    repair.cpp shutdown.cpp stall_reporter.cpp startup.cpp iteration.cpp
+    repair.cpp shutdown.cpp stall_reporter.cpp startup.cpp iteration.cpp job_progress.cpp
     checkpoint/backups.cpp checkpoint/checkpoint_policy.cpp checkpoint/checkpoint_worker.cpp
     checkpoint/checkpoint_scheduler.cpp checkpoint/checkpointing.cpp checkpoint/compaction.cpp
     checkpoint/dumps.cpp checkpoint/exports.cpp checkpoint/saves.cpp checkpoint/snapshot_transfers.cpp
