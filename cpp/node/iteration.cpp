@@ -175,7 +175,7 @@ void Node::advance_shutdown() {
   // end of the log from a torn write.
   if (const Status marked = log_->maintain(); !marked) return fail(marked.error());
   if (!dumped) fail(dumped.error());
-  stopped_ = shutdown_completed_ = true;
+  stopped_ = true;
 }
 
 }  // namespace kvcluster::node

@@ -8,6 +8,7 @@
 
 #include "base/check.hpp"
 #include "node/directory_state.hpp"
+#include "node/job_progress.hpp"
 #include "node/peers/admission.hpp"
 #include "node/peers/upgrade.hpp"
 #include "node/startup.hpp"
@@ -25,6 +26,9 @@ Node::Node(Options options, const Ports& ports)
     const auto decoded = replica::decode_genesis(genesis);
     return decoded ? decoded->configuration : raft::Configuration{};
   };
+  // Without a scrub, only the check at startup finds corruption in records that no client reads.
+  if (options_.checkpoints.scrub_interval == Duration::zero())
+    options_.store.checkpoint_mode = storage::OpenMode::kExisting;
   next_deadline_ = next_housekeeping_ = now();
 }
 
@@ -62,9 +66,11 @@ Status Node::open() {
   const auto is_corrupt = [&] { return !opened && opened.error().code == ErrorCode::kCorruption; };
   if (is_corrupt() && is_clean_start()) {
     // The second attempt checks the whole checkpoint, and starts a repair if it is corrupt.
+    store_->distrust();
     close_store();
     opened = try_open();
   }
+  if (is_corrupt() && store_) store_->distrust();
   if (is_corrupt() && options_.store.configured_members.members.size() <= 1) {
     opened.error().context += ". " + recovery_advice(options_, ports_.workers.dump_time());
   }
@@ -105,18 +111,34 @@ Status Node::try_open() {
 
 Result<storage::OpenedStore> Node::open_store() {
   KV_CHECK(!store_, "the store is already open");
-  auto opened = storage::Store::open(options_.store);
+  JobProgress check("startup check", now());
+  storage::StoreOptions options = options_.store;
+  options.on_check_progress = [&](std::uint64_t done, std::uint64_t total) {
+    check.update(ports_.log, now(), done, total);
+  };
+  auto opened = storage::Store::open(options);
   if (!opened) return opened;
   store_ = std::move(opened->store);
   repair_.on_store_opened(opened->marker);
   log_store_opened(*opened, options_.store, ports_.log);
   if (is_clean_start()) {
-    ports_.log.info("the checkpoint was closed cleanly, so its records are left to the scrub",
-                    {{"event", "clean_start"}});
+    ports_.log.info(
+        "the checkpoint was closed cleanly or its node was killed, so its records are left to the "
+        "scrub",
+        {{"event", "clean_start"}});
   }
+  mark_store(storage::TreeState::kIdle);
   ports_.workers.attach_store(*store_);
   log_.emplace(store_->wal(), ports_.workers, ports_.machine, options_.log);
   return opened;
+}
+
+void Node::mark_store(storage::TreeState state) {
+  if (options_.store.checkpoint_mode != storage::OpenMode::kTrustClosed) return store_->distrust();
+  if (const Status marked = store_->mark(state); !marked) {
+    ports_.log.warn("the next start may check the whole checkpoint: " + marked.error().message(),
+                    {{"event", "unclean_stop"}});
+  }
 }
 
 void Node::close_store() {
@@ -127,14 +149,7 @@ void Node::close_store() {
   }
   log_.reset();
   ports_.workers.detach_store();
-  // Without a scrub, only the check at startup finds corruption in records that no client reads.
-  const bool scrubs = options_.checkpoints.scrub_interval != Duration::zero();
-  if (store_ && shutdown_completed_ && !repair_.requested() && scrubs) {
-    if (const Status marked = store_->mark_closed(); !marked) {
-      ports_.log.warn("the next start will check the whole checkpoint: " + marked.error().message(),
-                      {{"event", "unclean_stop"}});
-    }
-  }
+  if (store_) mark_store(storage::TreeState::kClosed);
   store_.reset();
 }
 
@@ -263,6 +278,7 @@ void Node::stop() {
 void Node::fail(Error error) {
   if (stopped_) return;
   ports_.log.critical("stopping after a fatal error: " + error.message(), {{"event", "failed"}});
+  if (store_ && error.code == ErrorCode::kCorruption) store_->distrust();
   failure_ = std::move(error);
   stopped_ = true;
 }
@@ -275,6 +291,7 @@ void Node::guard(absl::FunctionRef<void()> work) {
     // The repair may block on the disk, so the clients are released first.
     ports_.clients.close_all();
     ports_.network.flush();
+    if (store_) store_->distrust();
     if (!runner_ || (shutdown_ && needs_final_dump()))
       fail({ErrorCode::kCorruption, corrupt.what()});
     if (shutdown_) stop_now();  // the fault is found again after the restart
@@ -285,6 +302,7 @@ void Node::guard(absl::FunctionRef<void()> work) {
 }
 
 void Node::leave_service() {
+  store_->distrust();
   if (shutdown_) return stop_now();  // the fault is found again after the restart
   transfer_leadership(kNoNode);
 }

@@ -91,6 +91,7 @@ class Node {
   [[nodiscard]] Status try_open();
   [[nodiscard]] bool is_clean_start() const;
   [[nodiscard]] Result<storage::OpenedStore> open_store();
+  void mark_store(storage::TreeState state);
   void close_store();
   [[nodiscard]] Status reopen_store();
   [[nodiscard]] Status join_cluster(const Formation& formation);
@@ -135,7 +136,6 @@ class Node {
   std::string overrides_;    // as last logged
   bool fence_recorded_ = false;
   bool stopped_ = false;
-  bool shutdown_completed_ = false;
   std::optional<Error> failure_;
   bool busy_ = false;  // the next iteration is due immediately
   Instant next_deadline_{};

@@ -6,6 +6,7 @@
 #include <variant>
 
 #include "server/clock.hpp"
+#include "server/logging/crash_reporter.hpp"
 
 namespace kvcluster::server {
 
@@ -49,6 +50,7 @@ Status Checkpointer::push(node::CheckpointerJob job) {
 
 void Checkpointer::run() {
   static_cast<void>(::pthread_setname_np(::pthread_self(), "checkpointer"));
+  const CrashReporter crash_reporter;
   while (auto job = next_job()) {
     const Instant begin = monotonic_now();
     auto report = worker_.perform(std::move(*job));

@@ -87,6 +87,7 @@ Result<std::unique_ptr<Driver>> Driver::open(settings::NodeOptions options) {
   }
   auto log = NodeLog::open(options);
   if (!log) return std::unexpected(std::move(log).error());
+  const CrashReporter crash_reporter;
   const auto incarnation = random_id();
   const auto cluster_id = random_id();
   const auto hash_key = random_key();

@@ -87,6 +87,7 @@ node::Options make_node_config(const settings::NodeOptions& options, std::uint64
                         .segment_bytes = config.store.wal.segment_bytes,
                         .idle = kLogIdleAfter,
                         .scrub_interval = options.scrub_interval,
+                        .scrub_reads_per_second = options.scrub_reads_per_second,
                         .dump_file = options.dump_file};
   config.dump_interval = options.dump_interval;
   config.dump_at_stop = options.needs_final_dump();

@@ -8,6 +8,7 @@
 
 #include "kv/codec/request.hpp"
 #include "server/clock.hpp"
+#include "server/logging/crash_reporter.hpp"
 
 namespace kvcluster::server {
 
@@ -63,6 +64,7 @@ bool WalThread::wait_for_work() {
 
 void WalThread::run() {
   static_cast<void>(::pthread_setname_np(::pthread_self(), "wal-writer"));
+  const CrashReporter crash_reporter;
   while (wait_for_work()) {
     std::vector<raft::PersistBatch> synced;  // freed here to keep that cost off the event loop
     node::LogWritten report = node::write_jobs(wal_, work_, monotonic_now, synced);

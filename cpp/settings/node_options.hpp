@@ -138,6 +138,7 @@ struct NodeOptions {
   std::size_t retained_log_bytes = 32U << 20U;
   std::size_t snapshot_chunk_bytes = 1U << 20U;
   Duration scrub_interval = std::chrono::hours(24);  // zero disables it
+  std::size_t scrub_reads_per_second = 300;          // a tenth of a basic cloud volume's requests
   std::string dump_file;
   Duration dump_interval = std::chrono::hours(1);  // zero: only on request
   bool dump_at_stop = false;

@@ -16,6 +16,14 @@ Status replace_file(Disk& disk, const std::string& name, BytesView bytes) {
   return disk.sync_directory("");
 }
 
+Result<std::unique_ptr<File>> open_or_create(Disk& disk, const std::string& name) {
+  auto file = disk.open(name, OpenMode::kExisting);
+  if (file || file.error().code != ErrorCode::kNotFound) return file;
+  file = disk.open(name, OpenMode::kCreateNew);
+  if (file) KV_TRY(disk.sync_directory(name.substr(0, name.rfind('/'))));
+  return file;
+}
+
 Result<Bytes> read_file(Disk& disk, const std::string& name, std::size_t max_bytes) {
   auto file = disk.open(name, OpenMode::kExisting);
   if (!file) return std::unexpected(std::move(file).error());

@@ -9,6 +9,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <span>
 #include <string>
@@ -52,10 +53,13 @@ class File {
 enum class OpenMode : std::uint8_t {
   kExisting,   // fails with kNotFound if the file does not exist
   kCreateNew,  // truncates an existing file
-  // Like kExisting, but open_tree() does not read the records of a tree that is unchanged since
-  // Tree::mark_closed(). This mode removes the mark.
+  // Like kExisting, but open_tree() does not read the records of a tree that matches its last
+  // Tree::mark().
   kTrustClosed,
 };
+
+// Receives the number of pages that a check has verified, and their total.
+using CheckObserver = std::function<void(std::uint64_t done, std::uint64_t total)>;
 
 class Disk {
  public:
@@ -84,6 +88,10 @@ class Disk {
   // Succeeds if the directory already exists.
   [[nodiscard]] virtual Status make_directory(const std::string& name) = 0;
   [[nodiscard]] virtual Result<bool> exists(const std::string& name) = 0;
+  // Returns an upper bound on the read requests that the calling thread has sent to any device.
+  [[nodiscard]] virtual std::uint64_t read_requests() const { return 0; }
+
+  CheckObserver on_check_progress;  // of open_tree(); may be null
 
  protected:
   Disk() = default;
@@ -94,6 +102,9 @@ class Disk {
 // Requires: `name` is in the root directory.
 // Errors: kIo, kDiskFull.
 [[nodiscard]] Status replace_file(Disk& disk, const std::string& name, BytesView bytes);
+
+// Opens a file without truncating it, or durably creates it. Requires: `name` is in a subdirectory.
+[[nodiscard]] Result<std::unique_ptr<File>> open_or_create(Disk& disk, const std::string& name);
 
 // Reads an entire file. Errors: kNotFound; kCorruption if it is larger than `max_bytes`, the
 // maximum size of its format.

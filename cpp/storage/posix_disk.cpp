@@ -3,6 +3,7 @@
 #include <dirent.h>
 #include <fcntl.h>
 #include <fmt/format.h>
+#include <sys/resource.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -191,6 +192,15 @@ class PosixDisk final : public Disk {
     if (::fstatat(root_.get(), name.c_str(), &info, AT_SYMLINK_NOFOLLOW) == 0) return true;
     if (errno == ENOENT || errno == ENOTDIR) return false;
     return errno_error("cannot stat", name);
+  }
+
+  // Counts each page as a request. The blocks include read-ahead, but not every kernel counts them.
+  [[nodiscard]] std::uint64_t read_requests() const override {
+    constexpr int kBlockBytes = 512;
+    ::rusage usage{};
+    ::getrusage(RUSAGE_THREAD, &usage);
+    return static_cast<std::uint64_t>(
+        usage.ru_inblock > 0 ? usage.ru_inblock * kBlockBytes / ::getpagesize() : usage.ru_majflt);
   }
 
  private:

@@ -67,7 +67,9 @@ Result<OpenedStore> Store::open(const StoreOptions& options) {
   opened.created = !store->directory_->identity().has_value();
   if (opened.created) KV_TRY(create(*store->directory_, options));
 
-  auto state = store->open_checkpoint();
+  store->directory_->disk().on_check_progress = options.on_check_progress;
+  auto state = store->open_checkpoint(options.checkpoint_mode);
+  store->directory_->disk().on_check_progress = nullptr;
   if (!state) return std::unexpected(std::move(state).error());
   state->configured_members = options.configured_members;
   state->members_of = options.members_of;
@@ -98,9 +100,9 @@ Result<OpenedStore> Store::open(const StoreOptions& options) {
 
 // Corruption is reported in CheckpointState::corruption rather than as an error, because recovery
 // also depends on the log.
-Result<CheckpointState> Store::open_checkpoint() {
+Result<CheckpointState> Store::open_checkpoint(OpenMode mode) {
   CheckpointState state;
-  auto opened = CheckpointStore::open(directory_->disk(), OpenMode::kTrustClosed);
+  auto opened = CheckpointStore::open(directory_->disk(), mode);
   if (!opened) {
     if (opened.error().code != ErrorCode::kCorruption) return std::unexpected(opened.error());
     state.corruption = opened.error().context;
@@ -194,12 +196,8 @@ CheckpointJob Store::begin_checkpoint(CheckpointMeta meta) {
 
 Status Store::write_checkpoint(const CheckpointJob& job) {
   Status written = checkpoints_->write(job);
-  if (!written) checkpoint_failed_ = true;
+  if (!written) checkpoints_->environment()->tree().distrust();
   return written;
-}
-
-Status Store::mark_closed() {
-  return checkpoint_failed_ ? Status() : checkpoints_->environment()->tree().mark_closed();
 }
 
 Status Store::end_checkpoint(const Status& written) {

@@ -6,7 +6,7 @@
 // Thread-safety: each component is used by one thread at a time.
 //   WAL writer or event loop  wal()
 //   event loop                table(), begin_checkpoint(), end_checkpoint(), adopt(),
-//                             begin_repair(), end_repair()
+//                             begin_repair(), end_repair(), distrust()
 //   checkpointer              write_checkpoint(), compact_checkpoint(), open_snapshot(),
 //                             begin_install(), wal().spares().preallocate()
 //   startup thread            open(), set_cluster()
@@ -47,6 +47,8 @@ struct StoreOptions {
   WalOptions wal;
   std::uint64_t max_dirty_bytes = UINT64_MAX;  // memory for the pages that a checkpoint modifies
   FeatureLevels levels = kSupportedLevels;     // supported by this binary
+  OpenMode checkpoint_mode = OpenMode::kTrustClosed;  // kExisting checks all records
+  CheckObserver on_check_progress = nullptr;
 };
 
 struct OpenedStore;
@@ -59,9 +61,10 @@ class Store {
   // cannot be repaired from its peers.
   [[nodiscard]] static Result<OpenedStore> open(const StoreOptions& options);
   ~Store();
-  // Lets the next open() skip the records of the checkpoint, unless a checkpoint has failed.
-  // Requires: the checkpointer has exited, and no corruption was found.
-  [[nodiscard]] Status mark_closed();
+  // Lets the next open() skip the records of the checkpoint. Requires: no checkpointer is running.
+  [[nodiscard]] Status mark(TreeState state) { return checkpoints_->mark(state); }
+  // Makes the next open() check all records, regardless of mark().
+  void distrust() { table_->base().environment()->tree().distrust(); }
 
   [[nodiscard]] const Identity& identity() const { return *directory_->identity(); }
   // Returns the minimum revision that was set when this directory was restored from a backup, or 0.
@@ -117,7 +120,7 @@ class Store {
   Store() = default;
   [[nodiscard]] static Status create(DataDirectory& directory, const StoreOptions& options);
 
-  [[nodiscard]] Result<CheckpointState> open_checkpoint();
+  [[nodiscard]] Result<CheckpointState> open_checkpoint(OpenMode mode);
   // Saves the membership in case both the log and the checkpoint become corrupt
   // (repair_marker.hpp).
   [[nodiscard]] Status save_members(const CheckpointMeta& meta);
@@ -125,7 +128,6 @@ class Store {
   [[nodiscard]] Status discard_checkpoint();
 
   std::uint64_t max_dirty_bytes_ = 0;
-  bool checkpoint_failed_ = false;
   // Declaration order matters: later members depend on earlier ones and are destroyed first.
   FeatureLevels levels_;
   std::unique_ptr<DataDirectory> directory_;

@@ -41,8 +41,9 @@ class CheckpointScheduler {
     Duration idle{};                  // idle time before a spare segment is prepared
     std::uint64_t min_compaction_bytes = 32U << 20U;  // see Compaction
     Duration scrub_interval{};                        // see Scrubbing
-    std::uint64_t scrub_step_bytes = 2U << 20U;       // per call of maintain()
-    std::string dump_file{};                          // empty if the node writes no dumps
+    std::uint64_t scrub_reads_per_second = UINT64_MAX;
+    std::uint64_t scrub_step_bytes = 2U << 20U;  // per call of maintain()
+    std::string dump_file{};                     // empty if the node writes no dumps
   };
 
   // `log_bytes` is the size of the recovered log after the newest checkpoint.

@@ -39,7 +39,7 @@ CheckpointWorker::OptionalReport CheckpointWorker::run(CompactFile /*job*/) {
 
 CheckpointWorker::OptionalReport CheckpointWorker::run(ScrubStep step) {
   if (!scrub_) scrub_.emplace(store_.checkpoints());
-  auto progress = scrub_->step(step.bytes);
+  auto progress = scrub_->step(step.bytes, step.requests);
   if (!progress || progress->done) scrub_.reset();
   return Scrubbed{std::move(progress)};
 }

@@ -36,6 +36,7 @@ struct CompactFile {};
 // beginning if no scrub is in progress.
 struct ScrubStep {
   std::uint64_t bytes = 0;
+  std::uint64_t requests = UINT64_MAX;  // to the disk
 };
 // Ends the LMDB read transactions of outgoing snapshots, so those transfers must restart. Produces
 // no report.
@@ -116,7 +117,10 @@ class CheckpointWorker {
   // false.
   CheckpointWorker(storage::Store& store, std::size_t chunk_bytes,
                    std::function<bool()> may_preallocate = {})
-      : store_(store), chunk_bytes_(chunk_bytes), may_preallocate_(std::move(may_preallocate)) {}
+      : store_(store), chunk_bytes_(chunk_bytes), may_preallocate_(std::move(may_preallocate)) {
+    // A marked file relies on the scrub, which must see every checkpoint to keep its position.
+    if (store.checkpoints().is_marked()) scrub_.emplace(store.checkpoints());
+  }
 
   [[nodiscard]] std::optional<CheckpointerReport> perform(CheckpointerJob job);
 

@@ -11,6 +11,7 @@
 #include <utility>
 
 #include "migrate/rdb_export.hpp"
+#include "server/logging/crash_reporter.hpp"
 #include "storage/checkpoint/checkpoint.hpp"
 #include "storage/table/layered_table.hpp"
 
@@ -87,6 +88,7 @@ class ExportThread final : public node::ExportWorker {
  private:
   void run(node::ExportJob job) {
     static_cast<void>(::pthread_setname_np(::pthread_self(), "export"));
+    const CrashReporter crash_reporter;
     const bool is_dump = job.target == node::ExportTarget::kDumpFile;
     const auto send = [this](BytesView chunk) { return hand_over(chunk); };
     auto exported = is_dump ? write_dump(std::move(job)) : export_checkpoint(std::move(job), send);

@@ -9,6 +9,7 @@
 #include "base/check.hpp"
 #include "kv/commands/describe_entry.hpp"
 #include "replica/apply_entry.hpp"
+#include "storage/checkpoint/closed_marker.hpp"
 
 namespace kvcluster::server {
 namespace {
@@ -30,6 +31,7 @@ constinit std::array<FatalSignal, 5> fatal_signals = {{{SIGABRT, "SIGABRT"},
 constinit thread_local NodeLog* crash_log = nullptr;
 
 void on_fatal_signal(int number, siginfo_t* info, void* /*context*/) {
+  storage::ClosedMarker::remove_all();
   const FatalSignal& fatal = *std::ranges::find(fatal_signals, number, &FatalSignal::number);
   NodeLog* const log = std::exchange(crash_log, nullptr);
   const raft::Entry* const entry = replica::entry_being_applied();
@@ -54,14 +56,15 @@ void install_fatal_signal_handlers() {
 
 }  // namespace
 
-CrashReporter::CrashReporter(NodeLog& log) : signal_stack_(kSignalStackBytes) {
+CrashReporter::CrashReporter(NodeLog& log) : CrashReporter() { crash_log = &log; }
+
+CrashReporter::CrashReporter() : signal_stack_(kSignalStackBytes) {
   static std::once_flag installed;
   std::call_once(installed, install_fatal_signal_handlers);
   stack_t stack{};
   stack.ss_sp = signal_stack_.data();
   stack.ss_size = signal_stack_.size();
   KV_CHECK(::sigaltstack(&stack, &previous_stack_) == 0, "sigaltstack failed");
-  crash_log = &log;
 }
 
 CrashReporter::~CrashReporter() {

@@ -3,6 +3,8 @@
 // Such an entry usually crashes every node, and again at each restart. An operator needs its index
 // for `kvcluster recover --skip`. A failed KV_CHECK and an uncaught exception both raise SIGABRT,
 // so one signal handler covers all kinds of crashes.
+//
+// A damaged page can cause any crash, so the handler also makes the next start check all pages.
 #pragma once
 
 #include <csignal>
@@ -18,6 +20,8 @@ class CrashReporter {
  public:
   // Requires: `log` outlives this object, and the thread has no other reporter.
   explicit CrashReporter(NodeLog& log);
+  // For a thread that applies no entries.
+  CrashReporter();
   ~CrashReporter();
   CrashReporter(const CrashReporter&) = delete;
   CrashReporter& operator=(const CrashReporter&) = delete;

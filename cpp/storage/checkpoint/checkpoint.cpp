@@ -154,6 +154,7 @@ Status CheckpointStore::write(const CheckpointJob& job) {
   if (superseded) return {};
   KV_CHECK(!meta_ || job.meta.applied.index >= meta_->applied.index,
            "the checkpoint index must not decrease");
+  if (is_marked_) KV_TRY(mark(TreeState::kWriting));
   // Write the watch history first, so that it covers whichever checkpoint survives a crash.
   const std::string directory = name_of(job.environment);
   KV_TRY(job.changes ? write_watch_history(disk_, directory, *job.changes)
@@ -184,7 +185,14 @@ Status CheckpointStore::write(const CheckpointJob& job) {
   transaction = WriteTransaction::begin(*environment_);
   if (!transaction) return std::unexpected(std::move(transaction).error());
   KV_TRY(transaction->commit());
+  if (is_marked_) KV_TRY(mark(TreeState::kIdle));
   return write_current(disk_, {environment_->number(), job.meta.applied.index.value()});
+}
+
+Status CheckpointStore::mark(TreeState state) {
+  Status marked = environment_->tree().mark(state);
+  is_marked_ = marked.has_value();
+  return marked;
 }
 
 std::optional<kv::WatchHistory> CheckpointStore::changes() const {
@@ -211,6 +219,7 @@ Result<std::shared_ptr<Environment>> CheckpointStore::make_environment(std::uint
 }
 
 Status CheckpointStore::switch_to(std::shared_ptr<Environment> next, CheckpointMeta meta) {
+  if (is_marked_) KV_TRY(next->tree().mark(TreeState::kIdle));
   Current current{next->number(), meta.applied.index.value()};
   if (mutated(Mutant::kSnapshotNotDurable)) current = {.environment = environment_->number()};
   KV_TRY(write_current(disk_, current));

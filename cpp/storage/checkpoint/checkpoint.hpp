@@ -72,6 +72,11 @@ class CheckpointStore {
   // Errors: kDiskFull, kIo, kCorruption. The disk may then hold the old or the new checkpoint.
   [[nodiscard]] Status write(const CheckpointJob& job);
 
+  // Calls Tree::mark(). After a success, write() and switch_to() keep the mark up to date.
+  [[nodiscard]] Status mark(TreeState state);
+  [[nodiscard]] bool is_marked() const { return is_marked_; }
+
+  [[nodiscard]] Disk& disk() const { return disk_; }
   [[nodiscard]] const std::shared_ptr<Environment>& environment() const { return environment_; }
   // Empty before the first checkpoint.
   [[nodiscard]] const std::optional<CheckpointMeta>& meta() const { return meta_; }
@@ -100,6 +105,7 @@ class CheckpointStore {
   Disk& disk_;
   std::shared_ptr<Environment> environment_;
   std::optional<CheckpointMeta> meta_;
+  bool is_marked_ = false;
 };
 
 }  // namespace kvcluster::storage

@@ -373,12 +373,19 @@ class LmdbWriter final : public TreeWriter {
 
 class LmdbTree final : public Tree {
  public:
-  LmdbTree(Disk& disk, const std::string& name, TreeCheck check)
-      : disk_(disk),
-        name_(name),
-        directory_(disk.path() + "/" + name),
+  LmdbTree(Disk& disk, const std::string& name)
+      : directory_(disk.path() + "/" + name),
         path_(directory_ + "/" + kDataFile),
-        check_(check) {}
+        marker_(disk, name) {}
+
+  [[nodiscard]] Status verify(Disk& disk, const std::string& file, OpenMode mode) {
+    const bool is_trusted = mode == OpenMode::kTrustClosed && marker_.adopt();
+    const auto pages = check_pages(disk, file, is_trusted ? CheckScope::kRoots : CheckScope::kAll);
+    KV_TRY(pages);
+    if (is_trusted) check_ = TreeCheck::kRootsOnly;
+    if (pages->skipped) check_ = TreeCheck::kNone;
+    return {};
+  }
 
   [[nodiscard]] Status open() {
     static const std::uint64_t kLargest = largest_map_bytes();
@@ -412,7 +419,8 @@ class LmdbTree final : public Tree {
     return writer;
   }
   [[nodiscard]] TreeCheck check() const override { return check_; }
-  Status mark_closed() override { return write_closed_marker(disk_, name_); }
+  Status mark(TreeState state) override { return marker_.write(state); }
+  void distrust() override { marker_.remove(); }
 
  private:
   // LMDB looks up a database by name when a transaction first uses it. If that name is corrupt, it
@@ -451,27 +459,14 @@ class LmdbTree final : public Tree {
     return rc;
   }
 
-  Disk& disk_;
-  std::string name_;  // of the directory, relative to the disk
   std::string directory_;
   std::string path_;  // data file path, for error messages
-  TreeCheck check_;
+  ClosedMarker marker_;
+  TreeCheck check_ = TreeCheck::kFull;
   std::unique_ptr<MDB_env, void (*)(MDB_env*)> handle_{nullptr, ::mdb_env_close};
   MDB_dbi main_database_ = 0;  // lists the others
   Databases databases_{};
 };
-
-Result<TreeCheck> check_tree(Disk& disk, const std::string& directory, OpenMode mode) {
-  if (mode == OpenMode::kCreateNew) return TreeCheck::kFull;
-  if (mode == OpenMode::kTrustClosed) {
-    const auto unchanged = take_closed_marker(disk, directory);
-    KV_TRY(unchanged);
-    if (*unchanged) return TreeCheck::kRootsOnly;
-  }
-  const auto check = check_pages(disk, directory + "/" + kDataFile);
-  KV_TRY(check);
-  return check->skipped ? TreeCheck::kNone : TreeCheck::kFull;
-}
 
 }  // namespace
 
@@ -483,9 +478,8 @@ Result<std::unique_ptr<Tree>> open_lmdb_tree(Disk& disk, const std::string& dire
     if (!lock) return std::unexpected(lock.error());
     KV_TRY((*lock)->fill_zero(0, kLockFileBytes));
   }
-  const auto check = check_tree(disk, directory, mode);
-  KV_TRY(check);
-  auto tree = std::make_unique<LmdbTree>(disk, directory, *check);
+  auto tree = std::make_unique<LmdbTree>(disk, directory);
+  if (mode != OpenMode::kCreateNew) KV_TRY(tree->verify(disk, directory + "/" + kDataFile, mode));
   KV_TRY(tree->open());
   return tree;
 }

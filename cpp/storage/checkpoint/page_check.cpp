@@ -36,8 +36,11 @@ enum class Kind : std::uint8_t { kFree, kMain, kRecords };
 
 class PageChecker {
  public:
-  PageChecker(File& file, std::string name, std::size_t queue_bytes)
-      : file_(file), name_(std::move(name)), queue_bytes_(queue_bytes) {}
+  PageChecker(File& file, std::string name, std::size_t queue_bytes, CheckObserver observer)
+      : file_(file),
+        name_(std::move(name)),
+        queue_bytes_(queue_bytes),
+        observer_(std::move(observer)) {}
 
   Result<PageCheck> run(CheckScope scope) {
     const auto size = file_.size();
@@ -123,6 +126,13 @@ class PageChecker {
                 fmt::format("{}, offset {}: page {}: {}", name_, page * page_bytes_, page, what));
   }
 
+  [[nodiscard]] std::uint64_t pages_of(lmdb::Database Tree::* counts) const {
+    std::uint64_t sum = 0;
+    for (const Tree& tree : databases_)
+      sum += (tree.*counts).leaf_pages + (tree.*counts).overflow_pages;
+    return sum;
+  }
+
   // Reads `count` pages starting at `page`.
   Result<Bytes> read(std::uint64_t page, std::uint64_t count = 1) {
     const std::uint64_t offset = page * page_bytes_;
@@ -161,6 +171,7 @@ class PageChecker {
         KV_TRY(check_queued(item, BytesView(*raw).substr((item.page - first) * page_bytes_,
                                                          item.pages * page_bytes_)));
       }
+      if (roots_done_ && observer_) observer_(pages_of(&Tree::actual), pages_of(&Tree::expected));
     }
     return {};
   }
@@ -440,6 +451,7 @@ class PageChecker {
   File& file_;
   std::string name_;
   std::size_t queue_bytes_;
+  CheckObserver observer_;
   std::uint64_t file_bytes_ = 0;
   std::uint64_t page_bytes_ = kMinPageBytes;
   std::uint64_t checksum_sum_ = 0;
@@ -461,7 +473,7 @@ Result<PageCheck> check_pages(Disk& disk, const std::string& name, CheckScope sc
   const auto file = disk.open(name, OpenMode::kExisting);
   if (!file) return std::unexpected(file.error());
   (*file)->disable_read_ahead();
-  return PageChecker(**file, name, queue_bytes).run(scope);
+  return PageChecker(**file, name, queue_bytes, disk.on_check_progress).run(scope);
 }
 
 }  // namespace kvcluster::storage

@@ -2,13 +2,28 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <utility>
 
+#include "base/codec.hpp"
+#include "base/crc32c.hpp"
+#include "base/xxh3.hpp"
 #include "kv/machine/meta.hpp"
 
 namespace kvcluster::storage {
 
-Result<Scrub::StepResult> Scrub::step(std::uint64_t bytes) {
+Result<Scrub::StepResult> Scrub::step(std::uint64_t bytes, std::uint64_t requests) {
+  const bool was_saved = hash_.has_value();
+  auto progress = advance(bytes, requests);
+  if (progress && !progress->done) {
+    KV_TRY(save(position_in(*store_.meta()), /*sync=*/false));
+  } else if (was_saved) {
+    KV_TRY(save({}, /*sync=*/false));  // also after a mismatch, which may lie in the saved hash
+  }
+  return progress;
+}
+
+Result<Scrub::StepResult> Scrub::advance(std::uint64_t bytes, std::uint64_t requests) {
   const auto view = ReadTransaction::begin(store_.environment());
   if (!view) return std::unexpected(view.error());
   const auto meta = read_checkpoint_meta(*view);
@@ -23,7 +38,7 @@ Result<Scrub::StepResult> Scrub::step(std::uint64_t bytes) {
   }
 
   bytes += std::exchange(written_ahead_bytes_, 0);
-  auto progress = kv::catch_corruption([&] { return scan(*view, bytes); });
+  auto progress = kv::catch_corruption([&] { return scan(*view, bytes, requests); });
   if (!progress || !progress->done) return progress;
 
   hash_->add(kv::parts_of(state->meta));
@@ -32,19 +47,28 @@ Result<Scrub::StepResult> Scrub::step(std::uint64_t bytes) {
   return corruption(fmt::format("the records at index {} do not match the state checksum", index));
 }
 
-Result<Scrub::StepResult> Scrub::scan(const ReadTransaction& view, std::uint64_t bytes) {
-  StepResult progress;
+Result<Scrub::StepResult> Scrub::scan(const ReadTransaction& view, std::uint64_t bytes,
+                                      std::uint64_t requests) {
+  constexpr std::uint64_t kBytesPerCount = 4096;  // counting the requests takes a system call
+  const std::uint64_t requests_before = store_.disk().read_requests();
+  std::uint64_t counted_at = 0;
+  StepResult progress{.resumed = resumed_};
   for (; space_ < kv::kSpaceCount; ++space_) {
     const auto space = static_cast<kv::Space>(space_);
     ReadCursor cursor(view, space);
     for (cursor.seek(next_key_); cursor.valid(); cursor.next()) {
       next_key_ = cursor.key();
-      if (progress.bytes >= bytes) return progress;
+      if (progress.bytes >= std::min(bytes, counted_at + kBytesPerCount)) {
+        counted_at = progress.bytes;
+        progress.requests = store_.disk().read_requests() - requests_before;
+        if (progress.bytes >= bytes || progress.requests >= requests) return progress;
+      }
       if (kv::spec_of(space).is_hashed) hash_->add(space, cursor.key(), cursor.value());
       progress.bytes += cursor.key().size() + cursor.value().size();
     }
     next_key_.clear();
   }
+  progress.requests = store_.disk().read_requests() - requests_before;
   progress.done = true;
   return progress;
 }
@@ -54,8 +78,10 @@ Status Scrub::before_checkpoint(const CheckpointJob& job) {
   const auto view = ReadTransaction::begin(store_.environment());
   if (!view) return std::unexpected(view.error());
   return kv::catch_corruption([&] {
+    // Either checkpoint may survive a crash.
+    const Bytes before = position_in(*store_.meta());
     account_for(*job.frozen, *view);
-    return Status();
+    return save(before + position_in(job.meta), /*sync=*/true);
   });
 }
 
@@ -74,6 +100,56 @@ void Scrub::account_for(const Memtable& changes, const ReadTransaction& view) {
       if (!entry.is_tombstone()) hash_->add(space, entry.key(), entry.value());
     }
   }
+}
+
+// docs/internals/format.md, "scrub".
+void Scrub::resume() {
+  constexpr std::size_t kMaxFileBytes = 4096;
+  const auto saved = read_file(store_.disk(), file_name(), kMaxFileBytes);
+  if (!saved || !store_.meta()) return;
+  const BytesView meta = store_.meta()->state_machine;
+  const auto state = kv::decode_meta(meta);
+  Decoder file(*saved);
+  const BytesView positions = file.bytes();
+  if (!state || file.u32() != crc32c(positions)) return;
+  for (Decoder in(positions); in.ok() && in.remaining() > 0;) {
+    const std::uint64_t checkpoint = in.u64();
+    const FeatureLevel level = in.u8();
+    const std::uint8_t space = in.u8();
+    const BytesView key = in.bytes();
+    const BytesView hash = in.raw(kv::StateChecksum::kEncodedSize);
+    if (!in.ok() || checkpoint != xxh3(meta) || level != state->hash.level()) continue;
+    hash_.emplace(state->hash).decode(hash);
+    space_ = space;
+    next_key_ = key;
+    resumed_ = true;
+  }
+}
+
+Bytes Scrub::position_in(const CheckpointMeta& meta) const {
+  Bytes position;
+  Encoder out(position);
+  out.u64(xxh3(meta.state_machine));
+  out.u8(hash_->level());
+  out.u8(static_cast<std::uint8_t>(space_));
+  out.bytes(next_key_);
+  hash_->encode(position);
+  return position;
+}
+
+Status Scrub::save(BytesView positions, bool sync) const {
+  Bytes contents;
+  Encoder(contents).bytes(positions);
+  Encoder(contents).u32(crc32c(positions));
+  const auto file = open_or_create(store_.disk(), file_name());
+  Status saved = file ? (*file)->write_at(0, contents) : std::unexpected(file.error());
+  if (saved && sync) saved = (*file)->sync_data();
+  // A full disk must not stop the node. A restart then only repeats a part of the pass.
+  return saved || saved.error().code == ErrorCode::kDiskFull ? Status() : saved;
+}
+
+std::string Scrub::file_name() const {
+  return Environment::name_of(store_.environment()->number()) + "/scrub";
 }
 
 std::unexpected<Error> Scrub::corruption(std::string_view what) const {

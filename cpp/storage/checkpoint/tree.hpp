@@ -59,9 +59,12 @@ struct TreeSearch {
 // How much of a file was verified when it was opened.
 enum class TreeCheck : std::uint8_t {
   kFull,
-  kRootsOnly,  // the file is unchanged since Tree::mark_closed()
+  kRootsOnly,  // the file matches its last Tree::mark()
   kNone,       // its data version is unknown
 };
+
+// What a node is doing with its file. The values are stored (closed_marker.hpp).
+enum class TreeState : std::uint8_t { kWriting = 1, kIdle = 2, kClosed = 3 };
 
 // Iterates over one tree in ascending key order. It must not outlive its view.
 class TreeCursor {
@@ -110,9 +113,11 @@ class Tree {
   [[nodiscard]] virtual Result<std::unique_ptr<TreeView>> begin_read() = 0;
   [[nodiscard]] virtual Result<std::unique_ptr<TreeWriter>> begin_write() = 0;
   [[nodiscard]] virtual TreeCheck check() const = 0;
-  // Allows OpenMode::kTrustClosed to skip the records. Requires: no write has failed or will
-  // follow.
-  [[nodiscard]] virtual Status mark_closed() { return {}; }
+  // Allows OpenMode::kTrustClosed to skip the records if the process is killed in `state`. Only
+  // kClosed outlasts the destruction of the tree.
+  [[nodiscard]] virtual Status mark(TreeState /*state*/) { return {}; }
+  // Cancels all earlier and later marks of this object. Thread-safe.
+  virtual void distrust() {}
 };
 
 }  // namespace kvcluster::storage

@@ -67,26 +67,43 @@ class NodeDirectoryTest : public NodeTest {
   Index last;
 };
 
-TEST_F(NodeDirectoryTest, StartIsCleanOnlyAfterFaultlessStopWithScrub) {
+TEST_F(NodeDirectoryTest, StartIsCleanOnlyAfterFaultlessRunWithScrub) {
   start();
   stop();
   start();
-  EXPECT_THAT(logged("clean_start"), SizeIs(1));
+  EXPECT_THAT(logged("clean_start"), SizeIs(2));
   stop();
   read_corrupt_record();
+  start();
+  stop();
   first().options.checkpoints.scrub_interval = {};
   start();
   stop();
+  first().options.checkpoints.scrub_interval = hours(1);
   start();
-  EXPECT_THAT(logged("clean_start"), SizeIs(1));
+  EXPECT_THAT(logged("clean_start"), SizeIs(2));
 }
 
-TEST_F(NodeDirectoryTest, WarnsIfCleanStopCannotBeRecorded) {
-  start();
-  stop();
+TEST_F(NodeDirectoryTest, WarnsIfMarkerCannotBeWritten) {
+  std::filesystem::remove(path / "checkpoint-1/closed");
   std::filesystem::create_directory(path / "checkpoint-1/closed");
-  first().node.reset();
+  start();
   EXPECT_THAT(logged("unclean_stop"), SizeIs(1));
+  EXPECT_EQ(save(), kv::Reply::ok());
+  first().node.reset();
+  EXPECT_THAT(logged("unclean_stop"), SizeIs(2));
+}
+
+TEST_F(NodeDirectoryTest, ResumedScrubIsFollowedByCompleteOne) {
+  first().options.checkpoints.scrub_step_bytes = 1;
+  start();
+  for (int i = 0; i < 20; ++i) call({"SET", std::to_string(i), "value"});
+  save();
+  start();
+  run(std::chrono::seconds(1));
+  start();
+  run(std::chrono::seconds(30));
+  EXPECT_EQ(scheduler().counters().scrubs, 2U);
 }
 
 TEST_F(NodeDirectoryTest, RefusesUnusableDirectories) {

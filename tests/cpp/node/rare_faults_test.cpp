@@ -50,9 +50,11 @@ struct UncheckedDisk final : storage::Disk {
   Status sync_directory(Name name) override { return disk.sync_directory(name); }
   Status make_directory(Name name) override { return disk.make_directory(name); }
   Result<bool> exists(Name name) override { return disk.exists(name); }
+  std::uint64_t read_requests() const override { return requests += 10; }
 
   storage::MemoryDisk disk;
   Status tree_reads;
+  mutable std::uint64_t requests = 0;
 };
 
 // Ports whose worker refuses all jobs, and whose exports end only once `exported` is set.
@@ -319,6 +321,19 @@ TEST_F(RareFaultTest, UnreadableLogEntriesAreReplacedByCheckpoint) {
   run();
   EXPECT_THAT(logged("log_unreadable"), ElementsAre(HasSubstr("invalid record")));
   EXPECT_EQ(scheduler().counters().checkpoint_index, applied());
+}
+
+TEST_F(RareFaultTest, ScrubKeepsToItsBudgetOfRequests) {
+  first().options.store.disk = &unchecked;
+  start();
+  for (int i = 0; i < 50; ++i) call({"SET", std::to_string(i), Bytes(5000, 'v')});
+  save();
+  first().options.checkpoints.scrub_interval = std::chrono::hours(1);
+  first().options.checkpoints.scrub_reads_per_second = 20;  // two records
+  start();
+  const std::uint64_t before = scheduler().counters().scrubbed_bytes;
+  run(seconds(10));
+  EXPECT_NEAR(static_cast<double>(scheduler().counters().scrubbed_bytes - before) / 5000, 20, 2);
 }
 
 TEST_F(RareFaultTest, CheckpointFailsIfRunningScrubCannotRead) {

@@ -1,6 +1,7 @@
-// Tests the start after a clean stop, which does not read the records.
+// Tests the start after a clean stop or a kill, which does not read the records.
 #include <chrono>
 #include <filesystem>
+#include <utility>
 
 #include "storage/checkpoint/page_format.hpp"
 #include "storage/checkpoint_fixture.hpp"
@@ -21,8 +22,20 @@ class ClosedMarkerTest : public CheckpointTest {
     stop();
   }
   void stop() {
-    ASSERT_TRUE(store->environment()->tree().mark_closed().has_value());
+    ASSERT_TRUE(store->mark(TreeState::kClosed).has_value());
     close();
+  }
+  // Closes the store, but leaves its marker as a killed process would.
+  void kill() {
+    const auto marker =
+        directory.file(Environment::name_of(store->environment()->number()) + "/closed");
+    std::filesystem::rename(marker, directory.file("kept"));
+    close();
+    std::filesystem::rename(directory.file("kept"), marker);
+  }
+  void start_in(TreeState state) {
+    ASSERT_TRUE(starts_without_check());
+    ASSERT_TRUE(store->mark(state).has_value());
   }
   // Returns true if the store was opened without a check of its records.
   bool starts_without_check() {
@@ -58,6 +71,61 @@ class ClosedMarkerTest : public CheckpointTest {
 TEST_F(ClosedMarkerTest, OnlyFirstStartSkipsCheck) {
   EXPECT_TRUE(starts_without_check());
   EXPECT_FALSE(starts_without_check());
+}
+
+TEST_F(ClosedMarkerTest, KillAfterCheckpointSkipsCheckOfUnmodifiedFile) {
+  start_in(TreeState::kIdle);
+  for (std::uint64_t index = 2; index < 6; ++index) checkpoint(meta_at(index));
+  kill();
+  ASSERT_TRUE(starts_without_check());
+  kill();
+  overwrite(read_pages(), std::chrono::seconds(1));
+  EXPECT_FALSE(starts_without_check());
+}
+
+TEST_F(ClosedMarkerTest, KillDuringCheckpointSkipsCheckOfSameFile) {
+  start_in(TreeState::kWriting);
+  ASSERT_TRUE(WriteTransaction::begin(*store->environment())->commit().has_value());
+  kill();
+  ASSERT_TRUE(starts_without_check());
+  kill();
+  std::filesystem::copy(directory.file(kDataPath), directory.file("copy"));
+  std::filesystem::rename(directory.file("copy"), directory.file(kDataPath));
+  EXPECT_FALSE(starts_without_check());
+}
+
+TEST_F(ClosedMarkerTest, ThirdUnfinishedCheckpointInARowIsChecked) {
+  for (int i = 0; i < 3; ++i) {
+    ASSERT_NO_FATAL_FAILURE(start_in(TreeState::kIdle));
+    ASSERT_TRUE(store->mark(TreeState::kWriting).has_value());
+    kill();
+  }
+  EXPECT_FALSE(starts_without_check());
+}
+
+TEST_F(ClosedMarkerTest, NewFileOfSnapshotOrCompactionIsMarked) {
+  start_in(TreeState::kIdle);
+  ASSERT_TRUE(store->switch_to(store->create_next_environment().value(), {}).has_value());
+  kill();
+  EXPECT_TRUE(starts_without_check());
+}
+
+TEST_F(ClosedMarkerTest, DistrustOutlastsLaterMarks) {
+  start_in(TreeState::kIdle);
+  store->environment()->tree().distrust();
+  checkpoint(meta_at(2));
+  stop();
+  EXPECT_FALSE(starts_without_check());
+}
+
+TEST_F(ClosedMarkerTest, OnlyFullCheckReportsProgress) {
+  std::pair<std::uint64_t, std::uint64_t> last;
+  disk->on_check_progress = [&](std::uint64_t done, std::uint64_t total) { last = {done, total}; };
+  ASSERT_TRUE(starts_without_check());
+  EXPECT_EQ(last.second, 0U);
+  open();
+  EXPECT_GT(last.second, 0U);
+  EXPECT_EQ(last.first, last.second);
 }
 
 TEST_F(ClosedMarkerTest, MissingKeysAreNotCorruption) {

@@ -101,6 +101,39 @@ TEST_F(ScrubTest, DetectsBadRecordWrittenBehindCursor) {
   expect_corruption("do not match the state checksum");
 }
 
+TEST_F(ScrubTest, ResumesWhetherOrNotLastCheckpointWasCommitted) {
+  for (const bool committed : {true, false}) {
+    scrub.emplace(*store);
+    ASSERT_FALSE(scrub->step(8000).value().resumed);
+    put("key0", std::to_string(index));
+    const CheckpointMeta meta = current_meta();
+    const CheckpointJob job{table->freeze(), meta, table->environment_number()};
+    ASSERT_TRUE(scrub->before_checkpoint(job) && (!committed || store->write(job)));
+    open();
+    const Scrub::StepResult rest = scrub.emplace(*store).step(3000).value();
+    EXPECT_TRUE(rest.resumed && rest.done);
+  }
+}
+
+TEST_F(ScrubTest, StartsAgainAfterUnseenCheckpointOrDamagedPosition) {
+  ASSERT_FALSE(scrub->step(8000).value().done);
+  put("key0", "changed");
+  checkpoint(current_meta());
+  EXPECT_FALSE(scrub.emplace(*store).step(8000).value().resumed);
+  ASSERT_TRUE(disk->open("checkpoint-1/scrub", OpenMode::kExisting).value()->write_at(20, "bad"));
+  EXPECT_FALSE(scrub.emplace(*store).step(8000).value().resumed);
+}
+
+TEST_F(ScrubTest, ResumedPassDetectsBadRecordInItsFirstPart) {
+  const CheckpointMeta meta = current_meta();
+  put("key0", "not in the digest");
+  write(meta);
+  ASSERT_FALSE(scrub->step(1000).value().done);
+  ASSERT_TRUE(scrub.emplace(*store).step(1).value().resumed);
+  expect_corruption("do not match the state checksum");
+  EXPECT_FALSE(scrub.emplace(*store).step(1).value().resumed);
+}
+
 TEST_F(ScrubTest, DetectsChecksumMismatch) {
   const auto file = disk->open(kDataPath, OpenMode::kExisting);
   ASSERT_TRUE((*file)->write_at(read_pages().find("key99v") + 10, "x").has_value());

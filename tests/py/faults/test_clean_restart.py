@@ -1,7 +1,8 @@
-"""A start after a clean stop does not read the records, and still repairs damaged data."""
+"""A start after a clean stop or a kill skips the records, and still repairs damaged data."""
 
 import os
 import re
+import signal
 from collections.abc import Callable
 from pathlib import Path
 
@@ -61,6 +62,13 @@ def zero_page(pages: bytes) -> bytes:
     return pages[:start] + bytes(PAGE_BYTES) + pages[start + PAGE_BYTES :]
 
 
+def enlarge_value(pages: bytes) -> bytes:
+    """Makes the first value of a page extend beyond the end of the file."""
+    page = pages.index(b"value:250") // PAGE_BYTES * PAGE_BYTES
+    node = page + int.from_bytes(pages[page + 16 : page + 18], "little")
+    return pages[: node + 3] + b"\x01" + pages[node + 4 :]
+
+
 def truncate(pages: bytes) -> bytes:
     return pages[: len(pages) // 2]
 
@@ -103,7 +111,7 @@ def test_node_without_scrub_checks_file_at_every_start(start_cluster: StartClust
     assert SKIPPED_CHECK not in cluster.log(1).read_text()
 
 
-def test_start_reads_file_only_after_kill(start_cluster: StartCluster) -> None:
+def test_start_reads_file_only_after_crash(start_cluster: StartCluster) -> None:
     short_log = {"memory-bytes": 16 << 20, "retained-log-bytes": 1}
     cluster = start_cluster(nodes=1, faults=False, options=short_log)
     with connect(cluster, cluster.wait_for_leader()) as client:
@@ -123,6 +131,42 @@ def test_start_reads_file_only_after_kill(start_cluster: StartCluster) -> None:
     clean_bytes, clean_calls = restart()
     assert clean_bytes < size / 4
     cluster.kill(1)
-    killed_bytes, killed_calls = restart()
-    assert size / 2 < killed_bytes - clean_bytes < size * 1.2
-    assert killed_calls - clean_calls < size / 65_536
+    assert restart()[0] - clean_bytes < size / 100
+    os.kill(cluster.pid(1), signal.SIGABRT)
+    cluster.wait_for_exit(1)
+    crashed_bytes, crashed_calls = restart()
+    assert size / 2 < crashed_bytes - clean_bytes < size * 1.2
+    assert crashed_calls - clean_calls < size / 65_536
+
+
+def test_fatal_signal_causes_one_full_check(start_cluster: StartCluster) -> None:
+    cluster = start_cluster(nodes=1)
+    for skipped, fatal in enumerate([signal.SIGSEGV, signal.SIGBUS, signal.SIGILL]):
+        for number, expected in (fatal, skipped), (signal.SIGKILL, skipped + 1):
+            os.kill(cluster.pid(1), number)
+            assert cluster.wait_for_exit(1) == -number
+            cluster.restart(1)
+            cluster.wait_for_leader()
+            wait_for_starts(cluster, 2 + skipped + expected)
+            assert cluster.log(1).read_text().count(SKIPPED_CHECK) == expected
+
+
+def wait_for_starts(cluster: LocalCluster, count: int) -> None:
+    cluster.wait_for(
+        lambda: sum(event.name == "listening" for event in cluster.timeline()) == count,
+        what="the log of the start",
+    )
+
+
+def test_page_that_crashes_a_killed_node_is_repaired(start_cluster: StartCluster) -> None:
+    cluster = start_cluster(nodes=1)
+    fill_and_stop(cluster, 1)
+    cluster.restart(1)
+    cluster.wait_for_leader()
+    cluster.kill(1)
+    damage_silently(data_file(cluster, 1), enlarge_value)
+    cluster.restart(1)
+    assert cluster.wait_for_exit(1) == -signal.SIGBUS
+    cluster.restart(1)
+    with connect(cluster, cluster.wait_for_leader()) as client:
+        assert client.mget(list(DATA)) == list(DATA.values())
