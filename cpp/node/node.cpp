@@ -134,7 +134,6 @@ Result<storage::OpenedStore> Node::open_store() {
 }
 
 void Node::mark_store(storage::TreeState state) {
-  if (options_.store.checkpoint_mode != storage::OpenMode::kTrustClosed) return store_->distrust();
   if (const Status marked = store_->mark(state); !marked) {
     ports_.log.warn("the next start may check the whole checkpoint: " + marked.error().message(),
                     {{"event", "unclean_stop"}});

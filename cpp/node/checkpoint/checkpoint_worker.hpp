@@ -118,8 +118,9 @@ class CheckpointWorker {
   CheckpointWorker(storage::Store& store, std::size_t chunk_bytes,
                    std::function<bool()> may_preallocate = {})
       : store_(store), chunk_bytes_(chunk_bytes), may_preallocate_(std::move(may_preallocate)) {
-    // A marked file relies on the scrub, which must see every checkpoint to keep its position.
-    if (store.checkpoints().is_marked()) scrub_.emplace(store.checkpoints());
+    // An unchecked file relies on the scrub, which must see every checkpoint to keep its position.
+    if (store.checkpoints().environment()->tree().check() == storage::TreeCheck::kRootsOnly)
+      scrub_.emplace(store.checkpoints());
   }
 
   [[nodiscard]] std::optional<CheckpointerReport> perform(CheckpointerJob job);

@@ -89,7 +89,6 @@ class CheckpointStore {
 
   // Calls Tree::mark(). After a success, write() and switch_to() keep the mark up to date.
   [[nodiscard]] Status mark(TreeState state);
-  [[nodiscard]] bool is_marked() const { return is_marked_; }
 
   [[nodiscard]] Disk& disk() const { return disk_; }
   [[nodiscard]] const std::shared_ptr<Environment>& environment() const { return environment_; }

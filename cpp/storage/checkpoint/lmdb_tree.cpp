@@ -233,6 +233,7 @@ class LmdbTree final : public Tree {
   [[nodiscard]] Status verify(Disk& disk, const std::string& file, OpenMode mode) {
     const bool is_trusted = mode == OpenMode::kTrustClosed && marker_.adopt();
     const auto pages = check_pages(disk, file, is_trusted ? CheckScope::kRoots : CheckScope::kAll);
+    if (!pages) marker_.remove();
     KV_TRY(pages);
     if (is_trusted) check_ = TreeCheck::kRootsOnly;
     if (pages->skipped) check_ = TreeCheck::kNone;

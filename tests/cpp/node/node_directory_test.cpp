@@ -67,7 +67,7 @@ class NodeDirectoryTest : public NodeTest {
   Index last;
 };
 
-TEST_F(NodeDirectoryTest, StartIsCleanOnlyAfterFaultlessRunWithScrub) {
+TEST_F(NodeDirectoryTest, StartIsCleanOnlyWithScrubAndAfterFaultlessRun) {
   start();
   stop();
   start();
@@ -79,9 +79,10 @@ TEST_F(NodeDirectoryTest, StartIsCleanOnlyAfterFaultlessRunWithScrub) {
   first().options.checkpoints.scrub_interval = {};
   start();
   stop();
+  EXPECT_THAT(logged("clean_start"), SizeIs(2));
   first().options.checkpoints.scrub_interval = hours(1);
   start();
-  EXPECT_THAT(logged("clean_start"), SizeIs(2));
+  EXPECT_THAT(logged("clean_start"), SizeIs(3));
 }
 
 TEST_F(NodeDirectoryTest, WarnsIfMarkerCannotBeWritten) {
