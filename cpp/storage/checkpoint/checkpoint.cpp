@@ -23,7 +23,7 @@ std::string name_of(std::uint64_t number) { return Environment::name_of(number);
 Status write_changes(const Memtable& changes, const std::shared_ptr<Environment>& environment,
                      WriteTransaction& transaction) {
   const auto view = ReadTransaction::begin(environment);
-  KV_TRY(view);
+  if (!view) return std::unexpected(view.error());
   if (changes.is_cleared()) KV_TRY(transaction.clear());
   for (std::size_t i = 0; i < kv::kSpaceCount; ++i) {
     const auto space = static_cast<kv::Space>(i);

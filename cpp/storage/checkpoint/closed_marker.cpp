@@ -64,7 +64,7 @@ Status ClosedMarker::write(TreeState state) {
   KV_TRY(marker);
   if (!file_) {
     auto file = open_or_create(disk_, directory_ + "/" + kClosedFile);
-    KV_TRY(file);
+    if (!file) return std::unexpected(file.error());
     file_ = std::move(*file);
   }
   KV_TRY(file_->write_at(0, *marker));
