@@ -1,7 +1,9 @@
 """In-process nodes: elections, replication, lifecycle and errors."""
 
 import os
+import signal
 import socket
+import subprocess
 import sys
 import threading
 import warnings
@@ -234,6 +236,20 @@ def test_wait_releases_gil(single_node: Node) -> None:
     stopper.join()
     assert not single_node.running
     assert single_node.wait()
+
+
+@pytest.mark.parametrize("number", [signal.SIGKILL, signal.SIGSEGV])
+def test_only_crash_of_host_program_forces_full_check(tmp_path: Path, number: int) -> None:
+    program = f"""
+import faulthandler, signal
+from kvcluster.native.node import Node
+with Node(1, data_dir={str(tmp_path / "data")!r}):
+    faulthandler.enable()
+    signal.raise_signal({int(number)})
+"""
+    ended = subprocess.run([sys.executable, "-c", program], check=False, timeout=HANG_SECONDS)
+    assert ended.returncode == -number
+    assert (tmp_path / "data/checkpoint-1/closed").exists() == (number == signal.SIGKILL)
 
 
 def test_wait_times_out(single_node: Node) -> None:
