@@ -66,6 +66,7 @@ resources:
 
 # The volume of each member. Kubernetes does not allow changing these values after installation.
 persistence:
+  # Allow six times the size of the data, plus 1Gi. See docs/runbooks/sizing.md.
   size: 10Gi
   # Defaults to the global values, and then to the cluster's default class. "-" means no class.
   storageClass: ""

@@ -21,6 +21,8 @@ Location: TypeAlias = str | os.PathLike[str]
 # These packages raise errors that do not derive from OSError.
 _STORAGE_PACKAGES = {"aiobotocore", "aiohttp", "botocore", "fsspec", "gcsfs", "google", "s3fs"}
 _PARTIAL_FILE = re.compile(r"\.(.+)\.\w+\.part")
+# S3 allows 10,000 parts. The 5 MiB of older versions of s3fs would limit a backup to 52 GB.
+_UPLOAD_PART_BYTES = 50 << 20
 
 
 def is_remote(location: Location) -> bool:
@@ -116,7 +118,10 @@ def writing(location: Location) -> Iterator[IO[bytes]]:
             # fsspec shares an instance, and with it the transaction, among all threads.
             is_shared = threading.current_thread() is threading.main_thread()
             filesystem, path = _remote(location, skip_instance_cache=not is_shared)
-            with filesystem.transaction, filesystem.open(path, "wb") as file:
+            with (
+                filesystem.transaction,
+                filesystem.open(path, "wb", block_size=_UPLOAD_PART_BYTES) as file,
+            ):
                 yield file
         else:
             with replacing(Path(location)) as file:

@@ -81,7 +81,8 @@ spec:
             httpGet: {path: /healthz, port: http}
             periodSeconds: 2
             timeoutSeconds: 2
-            failureThreshold: 1800  # A member verifies all its data at startup.
+            # 12 hours. A startup check of 100 GB can take hours, and a restart would repeat it.
+            failureThreshold: 21600
           livenessProbe:
             httpGet: {path: /healthz, port: http}
             periodSeconds: 10
