@@ -71,6 +71,7 @@ nav:
   - Results:
       - Benchmarks: results/benchmarks.md
       - Job queues under failure: results/job-queues.md
+      - Data larger than memory: results/large-data.md
       - Compatibility tests: results/compatibility.md
   - Internals:
       - Architecture: internals/architecture.md
