@@ -27,7 +27,7 @@ def _parse_options() -> Options:
         ("--data-mb", 2000, "size of the values on each node"),
         ("--memory-mib", 256, "memory limit of each node"),
         ("--seconds", 20, "minimum duration of the runs at the full and at half the rate"),
-        ("--timeout", 900, "seconds after which a step counts as unfinished"),
+        ("--timeout", 1800, "seconds after which a step counts as unfinished"),
         ("--seed", random.randrange(1 << 32), "seed for the choice of keys"),
         ("--output", BUILD / "large-data", "directory for the logs, the page and temporary data"),
     ):

@@ -43,7 +43,7 @@ class Clients:
 
     def load(self, stop: threading.Event) -> None:
         """Writes all keys in key order."""
-        with closing(_Session(self, 0)) as session:
+        with closing(_Session(self, 0, stop)) as session:
             for keys in self.batches():
                 operations = [self.model.load_commands(key) for key in keys]
                 while not stop.is_set():
@@ -62,7 +62,7 @@ class Clients:
             return int(model.keys ** generator.random()) * SCATTER % model.keys
 
         due = time.time()
-        with closing(_Session(self, number)) as session:
+        with closing(_Session(self, number, stop)) as session:
             while not stop.wait(due - time.time()):
                 reads = [pick() for _ in range(PIPELINE_DEPTH // 2)]
                 writes = {}
@@ -86,7 +86,7 @@ class Clients:
         model = self.model
         remaining = iter(range(1, model.keys, 2))
         keys: list[int] = []
-        with closing(_Session(self, 0)) as session:
+        with closing(_Session(self, 0, stop)) as session:
             while keys := [*keys, *islice(remaining, _BULK_KEYS - len(keys))]:
                 with self._lock:
                     sent = time.time()
@@ -106,7 +106,7 @@ class Clients:
         stop: threading.Event,
     ) -> None:
         """Reads every key of the batches. See `Model.check` for `as_of`."""
-        with closing(_Session(self, number)) as session:
+        with closing(_Session(self, number, stop)) as session:
             for keys in batches:
                 while keys and not stop.is_set():
                     sent = time.time()
@@ -164,8 +164,8 @@ class Clients:
 class _Session:
     """A connection that moves to another node when `Clients.ports` changes."""
 
-    def __init__(self, clients: Clients, number: int) -> None:
-        self._clients, self._number = clients, number
+    def __init__(self, clients: Clients, number: int, stop: threading.Event) -> None:
+        self._clients, self._number, self._stop = clients, number, stop
         self._port = 0
         self._connection: Connection | None = None
 
@@ -188,7 +188,7 @@ class _Session:
             for error in failures:
                 if not error.startswith((*_NOT_APPLIED, _UNKNOWN)):
                     self._clients.step.fail("unexpected error", error)
-            time.sleep(_RETRY_SECONDS)
+            self._stop.wait(_RETRY_SECONDS)
         return results
 
     def close(self) -> None:

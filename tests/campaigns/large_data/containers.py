@@ -6,6 +6,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from kvcluster import LocalCluster
+from kvcluster.cli.polling import poll
 from tests.campaigns.harness import HarnessError
 from tests.campaigns.harness.processes import anonymous_bytes
 from tests.campaigns.large_data.report import Usage
@@ -83,6 +84,13 @@ class ContainedCluster(LocalCluster):
                 self._counted_faults[pid] = faults
             for file in self.data_dir(node).rglob("data.mdb"):
                 usage.file_bytes = max(usage.file_bytes, file.stat().st_size)
+
+    def find_event_loops(self) -> None:
+        """Polls more often than the sampling does, because a busy loop rarely waits."""
+        for _ in poll(2, 0.005):
+            with suppress(FileNotFoundError, ProcessLookupError):
+                if all(self._event_loop(self.pid(node)) for node in self.running):
+                    return
 
     def _event_loop(self, pid: int) -> Path | None:
         """The loop is the only thread that waits in epoll. It is unknown until it does."""

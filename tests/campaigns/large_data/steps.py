@@ -103,6 +103,7 @@ class Campaign:
         leader = cluster.wait_for_leader()
         self._term = cluster.status(leader).term
         self._killed.clear()
+        cluster.find_event_loops()
         self._spread_clients(leader)
         with Connection(cluster.port(leader)) as connection:
             budget = int(connection.call(["CONFIG", "GET", "memory-bytes"])[1])
@@ -244,6 +245,7 @@ class Campaign:
             ),
             "all nodes to catch up",
         )
+        cluster.find_event_loops()
         self._spread_clients(leader)
 
     def _wait_for_checkpoints(self, node: int, count: int) -> None:
