@@ -105,7 +105,10 @@ NodeStatus LocalNode::status() const {
 
 NodeActivity LocalNode::activity() const {
   NodeActivity activity{.run_id = peers().local().options().run_id};
-  if (node().checkpoints() != nullptr) activity.saves = node().checkpoints()->saves().status();
+  if (node().checkpoints() != nullptr) {
+    activity.saves = node().checkpoints()->saves().status();
+    activity.jobs = node().checkpoints()->jobs();
+  }
   if (node().replica() != nullptr) activity.script_bytes = node().replica()->script_bytes();
   return activity;
 }

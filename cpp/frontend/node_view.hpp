@@ -16,6 +16,7 @@
 #include "node/checkpoint/backups.hpp"
 #include "node/checkpoint/exports.hpp"
 #include "node/checkpoint/saves.hpp"
+#include "node/job_progress.hpp"
 #include "node/peers/upgrade.hpp"
 #include "node/phase.hpp"
 #include "raft/core.hpp"
@@ -88,6 +89,7 @@ struct NodeActivity {
   wire::Traffic clients{};
   wire::Traffic peers{};
   node::SaveStatus saves{};
+  std::vector<node::JobProgress> jobs{};
   std::uint64_t script_bytes = 0;  // memory of the cached Lua interpreters
 };
 

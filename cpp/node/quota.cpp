@@ -87,12 +87,12 @@ bool Quota::needs_throttling(std::uint64_t pending_bytes) const {
   return !disk_full_ && pending_bytes > std::max(share, options_.min_free_bytes / kSlackDivisor);
 }
 
-bool Quota::needs_compaction() const {
+bool Quota::needs_compaction(std::uint64_t growth) const {
   const std::uint64_t live = usage_.live_bytes;
   const std::uint64_t min_gain = std::max(live, options_.min_free_bytes) / kSlackDivisor;
-  return excess(usage_.file_bytes, live) > min_gain &&
-         free_bytes() < options_.min_free_bytes +
-                            usage_.nodes * (usage_.checkpoint_bytes + space_to_shrink(live));
+  return excess(usage_.file_bytes + growth, live) > min_gain &&
+         free_bytes() < options_.min_free_bytes + usage_.nodes * (growth + usage_.checkpoint_bytes +
+                                                                  space_to_shrink(live));
 }
 
 bool Quota::compaction_fits() const {

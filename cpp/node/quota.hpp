@@ -57,7 +57,8 @@ class Quota {
   // otherwise use up the headroom, and the disk would count as full although the data fits.
   [[nodiscard]] bool needs_throttling(std::uint64_t pending_bytes) const;
   // Whether to compact now, because the copy might not fit after another checkpoint.
-  [[nodiscard]] bool needs_compaction() const;
+  // `growth` asks for the answer after the file has gained that many unused bytes.
+  [[nodiscard]] bool needs_compaction(std::uint64_t growth = 0) const;
   [[nodiscard]] bool compaction_fits() const;
 
   [[nodiscard]] std::uint64_t free_bytes() const { return usage_.free_bytes; }

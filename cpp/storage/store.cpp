@@ -207,24 +207,6 @@ Status Store::end_checkpoint(const Status& written) {
   return table_->checkpoint_done();
 }
 
-Result<std::shared_ptr<Environment>> Store::compact_checkpoint() {
-  constexpr std::size_t kChunkBytes = 64U << 10U;
-  auto reader = open_snapshot();
-  if (!reader) return std::unexpected(std::move(reader).error());
-  auto writer = SnapshotWriter::begin(*checkpoints_, identity().cluster);
-  if (!writer) return std::unexpected(std::move(writer).error());
-  for (bool done = false; !done;) {
-    const std::uint64_t offset = (*writer)->next_offset();
-    const auto chunk = (*reader)->read(offset, kChunkBytes);
-    if (!chunk) return std::unexpected(chunk.error());
-    KV_TRY((*writer)->write(offset, chunk->data.view()));
-    done = chunk->done;
-  }
-  auto written = (*writer)->finish_copy();
-  if (!written) return std::unexpected(std::move(written).error());
-  return std::move(written->environment);
-}
-
 Result<std::unique_ptr<SnapshotReader>> Store::open_snapshot() {
   return SnapshotReader::open(checkpoints_->environment(), identity().cluster);
 }

@@ -7,7 +7,7 @@
 //   WAL writer or event loop  wal()
 //   event loop                table(), begin_checkpoint(), end_checkpoint(), adopt(),
 //                             begin_repair(), end_repair()
-//   checkpointer              write_checkpoint(), compact_checkpoint(), open_snapshot(),
+//   checkpointer              write_checkpoint(), open_snapshot(),
 //                             begin_install(), wal().spares().preallocate()
 //   startup thread            open(), set_cluster()
 #pragma once
@@ -101,11 +101,6 @@ class Store {
   // `written` is the result of write_checkpoint(). On success, the log may be compacted up to the
   // job's index.
   [[nodiscard]] Status end_checkpoint(const Status& written);
-
-  // Durably replaces the checkpoint by a copy without free pages. Pass the result to
-  // LayeredTable::move_base().
-  // Errors: kNotFound: there is no checkpoint yet. kCorruption. kIo and kDiskFull are fatal.
-  [[nodiscard]] Result<std::shared_ptr<Environment>> compact_checkpoint();
 
   // Opens the newest durable checkpoint for streaming. Errors: kNotFound if there is none yet.
   [[nodiscard]] Result<std::unique_ptr<SnapshotReader>> open_snapshot();

@@ -127,6 +127,11 @@ void persistence_section(const Parts& parts, const NodeStatus& status, std::stri
   add_field(out, "rdb_last_bgsave_status", saves.dump_error.empty() ? "ok" : "err");
   add_field(out, "aof_current_size", storage.wal_bytes);
   add_field(out, "wal_sync_us_mean", sync_us);
+  for (int number = 0; const node::JobProgress& job : parts.view.activity().jobs) {
+    const auto left = job.seconds_left();
+    out += fmt::format("job{}:name={},percent={},seconds_left={}\r\n", number++, job.name(),
+                       job.percent(), left ? static_cast<std::int64_t>(*left) : -1);
+  }
   // The WAL is always enabled and is never rewritten. A failed disk write stops the node.
   out +=
       "aof_enabled:1\r\naof_rewrite_in_progress:0\r\naof_rewrite_scheduled:0\r\n"

@@ -74,6 +74,15 @@ Json warnings_json(const MetricSource& source) {
   return warnings;
 }
 
+Json jobs_json(const NodeActivity& activity) {
+  Json jobs = Json::array();
+  for (const node::JobProgress& job : activity.jobs) {
+    jobs.push_back({{"name", job.name()}, {"percent", job.percent()}, {"text", job.text()}});
+    if (const auto left = job.seconds_left()) jobs.back()["seconds_left"] = *left;
+  }
+  return jobs;
+}
+
 Json metric_to_json(std::uint64_t value) { return value; }
 Json metric_to_json(bool value) { return value; }
 Json metric_to_json(std::optional<std::uint64_t> value) { return value ? Json(*value) : Json(); }
@@ -149,6 +158,7 @@ Json status_json(const Parts& parts) {
         {"state", status.hashes.state.hex()},
         {"cluster_time_ms", status.cluster_time}}},
       {"members", members_json({parts, status})},
+      {"jobs", jobs_json(view.activity())},
       {"storage",
        {{"inline_batches", status.storage.inline_batches},
         {"queued_batches", status.storage.queued_batches}}},

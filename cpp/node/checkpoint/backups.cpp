@@ -43,7 +43,9 @@ Result<bool> Backups::process(const NodeProgress& progress) {
       ++pending;
       continue;
     }
-    active_.emplace(++last_id_, ActiveBackup{.last_active = progress.now});
+    JobProgress job(fmt::format("backup {}", ++last_id_), progress.now);
+    active_.emplace(last_id_,
+                    ActiveBackup{.last_active = progress.now, .progress = std::move(job)});
     KV_TRY(workers_.submit_job(BackupRead{.backup = last_id_, .reply_id = pending->reply_id}));
     pending = pending_.erase(pending);
   }
@@ -134,9 +136,10 @@ Status Backups::on_chunk_read(Instant now, BackupChunkRead chunk) {
     add("backup", chunk.backup);
     add("index", chunk.applied.index.value());
     add("term", chunk.applied.term.value());
-    add("about_bytes", chunk.approximate_bytes);
+    add("about_bytes", chunk.position.done + chunk.position.total);
     reply(chunk.reply_id, kv::Reply::map(std::move(fields)));
   } else {
+    found->second.progress.update(log_, now, chunk.position.done, chunk.position.total);
     reply(chunk.reply_id, kv::Reply::bulk(Bytes(chunk.data.view())));
   }
   return found->second.ended ? end(chunk.backup) : Status();

@@ -18,11 +18,11 @@
 #include "base/time.hpp"
 #include "kv/reply.hpp"
 #include "node/checkpoint/checkpoint_worker.hpp"
+#include "node/job_progress.hpp"
 
 namespace kvcluster::node {
 
 class Clients;
-class EventLog;
 class Workers;
 
 // A client request. The response is a replica::Completion whose ID is `reply_id`.
@@ -61,6 +61,9 @@ class Backups {
   // it periodically.
   [[nodiscard]] Status expire(const NodeProgress& progress, bool disk_full);
   [[nodiscard]] bool any_active() const { return !active_.empty(); }
+  void list_jobs(std::vector<JobProgress>& jobs) const {
+    for (const auto& [id, backup] : active_) jobs.push_back(backup.progress);
+  }
 
  private:
   struct PendingBackup {
@@ -70,6 +73,7 @@ class Backups {
   };
   struct ActiveBackup {
     Instant last_active;
+    JobProgress progress;
     bool busy = true;  // a chunk is being read
     bool ended = false;
   };

@@ -16,6 +16,8 @@ namespace {
 constexpr auto kIdleCheckpointAfter = std::chrono::seconds(5);
 // A leader transfers leadership after writes have waited this long for one job.
 constexpr auto kMaxWriteStall = std::chrono::seconds(10);
+// Under overload, snapshots and backups still get this much time between two checkpoints.
+constexpr Duration kMaxStallForStreams = std::chrono::milliseconds(500);
 
 template <typename... Handlers>
 struct ReportHandlers : Handlers... {
@@ -29,7 +31,7 @@ CheckpointScheduler::CheckpointScheduler(const Options& options, const JobContex
     : node_(node),
       checkpointing_(node, counters_, options.policy, log_bytes),
       disposal_(node.ports.workers),
-      compaction_(node, disposal_, options.min_compaction_bytes),
+      compaction_(node, disposal_, options.min_compaction_bytes, options.short_compaction_bytes),
       scrubbing_(node.ports, counters_, options.scrub_interval, options.scrub_step_bytes),
       preallocation_(node, options.segment_bytes, options.idle),
       transfers_(node.ports, node.replica),
@@ -58,9 +60,11 @@ Status CheckpointScheduler::begin_if_due() {
   if (needed_for_quota) request();
   if (!policy().due(load, node_.replica.core().configuration())) return {};
   const Instant now = node_.ports.machine.now();
-  if (is_streaming() && now < yield_to_streams_until_) return {};
+  const Instant earliest = writes_must_wait() ? stall_for_streams_until_ : yield_to_streams_until_;
+  if (is_streaming() && now < earliest) return {};
   if (compaction_due(now)) return compaction_.begin(now);
-  compaction_.before_checkpoint();
+  compaction_.before_checkpoint(now, idle_time(now) >= kIdleCheckpointAfter);
+  file_bytes_before_checkpoint_ = node_.store.table().usage().file_bytes;
   saves_.on_started(now);
   return checkpointing_.begin(load);
 }
@@ -90,9 +94,11 @@ Status CheckpointScheduler::maintain(Instant now) {
         {{"event", "log_unreadable"}});
     request();
   }
+  KV_TRY(transfers_.release_unused());
   KV_TRY(release_held_files());
   const bool log_is_idle = !has_synced && node_.log.idle();
   KV_TRY(disposal_.remove_segments(node_.store.wal().spares(), log_is_idle));
+  if (compaction_.in_progress()) return {};
   checkpointing_.request_if_idle_or_full(now, idle_time(now) >= kIdleCheckpointAfter);
   return compaction_due(now) ? compaction_.begin(now) : Status();
 }
@@ -100,8 +106,12 @@ Status CheckpointScheduler::maintain(Instant now) {
 Status CheckpointScheduler::handle_report(Instant now, CheckpointerReport report) {
   stalled_since_.reset();
   const ReportHandlers handlers{
+      [&](Unfinished& rest) { return node_.ports.workers.submit_job(std::move(rest.job)); },
+      [&](CompactionAdvanced& step) {
+        return compaction_.on_advanced(now, step.position, checkpoint_due());
+      },
       [&](CheckpointWritten& written) { return on_checkpoint_written(now, written); },
-      [&](FileCompacted& compacted) { return compaction_.on_compacted(now, compacted); },
+      [&](FileCompacted& compacted) { return compaction_.on_compacted(now, std::move(compacted)); },
       [&](Scrubbed& scrubbed) { return scrubbing_.on_scrubbed(now, scrubbed); },
       [&](BackupChunkRead& chunk) { return backups_.on_chunk_read(now, std::move(chunk)); },
       [&](SegmentsRemoved& removed) { return disposal_.on_segments_removed(removed); },
@@ -115,7 +125,7 @@ Status CheckpointScheduler::handle_report(Instant now, CheckpointerReport report
       },
       [&](SnapshotChunkRead& read) {
         if (read.chunk.done) ++counters_.snapshots_sent;
-        node_.replica.snapshot_chunk(now, std::move(read.chunk));
+        transfers_.on_read(now, std::move(read));
         return Status();
       },
       [&](SnapshotReadFailed& failed) {
@@ -135,6 +145,12 @@ Status CheckpointScheduler::on_checkpoint_written(Instant now, CheckpointWritten
     saves_.on_checkpoint_finished(node_.ports.machine.wall(), written.elapsed);
     compaction_.after_checkpoint();
     yield_to_streams_until_ = now + written.elapsed;
+    stall_for_streams_until_ = now + std::min(written.elapsed, kMaxStallForStreams);
+    // Without its readers, the file reuses their pages and stops growing.
+    const storage::TreeUsage file = node_.store.table().usage();
+    if (has_readers() && !compacting() && file.file_bytes > file_bytes_before_checkpoint_ &&
+        compaction_.growth_would_stall_writes())
+      KV_TRY(abort_readers(file.unused_bytes()));
   } else {
     node_.ports.log.debug("the checkpoint was superseded by an installed snapshot",
                           {{"event", "checkpoint_overtaken"}});
@@ -157,21 +173,33 @@ Status CheckpointScheduler::adopt(const storage::InstalledSnapshot& snapshot) {
 Status CheckpointScheduler::release_held_files() {
   const Quota& quota = node_.quota;
   const bool needs_space = !compacting() && quota.needs_compaction() && disposal_.has_readers();
-  if (needs_space) {
-    node_.ports.log.warn(
-        fmt::format("aborting backups and snapshot transfers: they hold {} bytes of old data, and "
-                    "only {} bytes are free. Add disk space",
-                    held_bytes(), quota.free_bytes()),
-        {{"event", "readers_aborted"}, {"bytes", held_bytes()}});
-    KV_TRY(transfers_.release_all());
-  }
+  if (needs_space) KV_TRY(abort_readers(held_bytes()));
   // The checkpoint file grows while a backup reads it, until a compaction moves the node to a new
   // file. If the disk has no space for that compaction, only aborting the backup ends the growth.
   const bool cannot_compact = !compacting() && quota.disk_full() && !quota.compaction_fits();
-  KV_TRY(backups_.expire(node_progress(), needs_space || cannot_compact));
-  if (needs_space || cannot_compact) exports_.abort_for_space();
-  // The worker runs its jobs in order, so it frees these files before the next checkpoint.
+  KV_TRY(backups_.expire(node_progress(), cannot_compact));
+  if (cannot_compact) exports_.abort_for_space();
+  // The worker runs its jobs in order, so it frees space before the next checkpoint.
   return disposal_.release_held(needs_space);
+}
+
+Status CheckpointScheduler::abort_readers(std::uint64_t old_bytes) {
+  node_.ports.log.warn(
+      fmt::format("aborting backups and snapshot transfers: they hold {} bytes of old data, and "
+                  "only {} bytes are free. Add disk space",
+                  old_bytes, node_.quota.free_bytes()),
+      {{"event", "readers_aborted"}, {"bytes", old_bytes}});
+  exports_.abort_for_space();
+  KV_TRY(transfers_.release_all());
+  return backups_.expire(node_progress(), /*disk_full=*/true);
+}
+
+std::vector<JobProgress> CheckpointScheduler::jobs() const {
+  std::vector<JobProgress> running;
+  transfers_.list_jobs(running);
+  backups_.list_jobs(running);
+  if (const auto& progress = compaction_.progress()) running.push_back(*progress);
+  return running;
 }
 
 void CheckpointScheduler::transfer_leadership_if_stalled(Instant now) {
@@ -189,11 +217,16 @@ void CheckpointScheduler::transfer_leadership_if_stalled(Instant now) {
   node_.replica.transfer_leadership(now, kNoNode);
 }
 
+bool CheckpointScheduler::checkpoint_due() const {
+  return policy().due(checkpointing_.load(), node_.replica.core().configuration());
+}
+
 bool CheckpointScheduler::compaction_due(Instant now) const {
   return !uses_disk() &&
          compaction_.due(now, {.is_idle = idle_time(now) >= kIdleCheckpointAfter,
-                               .is_streaming = is_streaming() || exports_.any_active(),
-                               .can_checkpoint = node_.state.applied() > policy().newest()});
+                               .is_streaming = has_readers(),
+                               .can_checkpoint = node_.state.applied() > policy().newest(),
+                               .is_checkpoint_due = checkpoint_due()});
 }
 
 Duration CheckpointScheduler::idle_time(Instant now) const {

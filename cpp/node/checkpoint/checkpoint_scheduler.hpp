@@ -18,6 +18,7 @@
 #include <cstdint>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "node/checkpoint/backups.hpp"
 #include "node/checkpoint/checkpointing.hpp"
@@ -39,6 +40,7 @@ class CheckpointScheduler {
     CheckpointPolicy::Options policy;
     std::uint64_t segment_bytes = 0;  // WAL segment size
     Duration idle{};                  // idle time before a spare segment is prepared
+    std::uint64_t short_compaction_bytes = Compaction::kShortBytes;
     std::uint64_t min_compaction_bytes = 32U << 20U;  // see Compaction
     Duration scrub_interval{};                        // see Scrubbing
     std::uint64_t scrub_step_bytes = 2U << 20U;       // per call of maintain()
@@ -81,6 +83,8 @@ class CheckpointScheduler {
   [[nodiscard]] Exports& exports() { return exports_; }
   [[nodiscard]] std::optional<Dumps>& dumps() { return dumps_; }
   [[nodiscard]] const CheckpointCounters& counters() const { return counters_; }
+  // Returns the snapshots, backups and compaction in progress.
+  [[nodiscard]] std::vector<JobProgress> jobs() const;
 
  private:
   [[nodiscard]] Status on_checkpoint_written(Instant now, CheckpointWritten& written);
@@ -88,14 +92,17 @@ class CheckpointScheduler {
   void process_exports();
   // Frees the files whose readers have finished, and aborts the readers if the disk is filling up.
   [[nodiscard]] Status release_held_files();
+  [[nodiscard]] Status abort_readers(std::uint64_t old_bytes);
   // Transfers leadership if a slow or hung worker blocks writes. Raft cannot detect that, because a
   // throttled leader appends nothing.
   void transfer_leadership_if_stalled(Instant now);
+  [[nodiscard]] bool checkpoint_due() const;
   [[nodiscard]] bool compaction_due(Instant now) const;
   // Whether a snapshot or a backup is being read.
   [[nodiscard]] bool is_streaming() const {
     return transfers_.is_sending() || backups_.any_active();
   }
+  [[nodiscard]] bool has_readers() const { return is_streaming() || exports_.any_active(); }
   // Returns the time since the last WAL sync, backlog of committed entries, or snapshot chunk.
   [[nodiscard]] Duration idle_time(Instant now) const;
   [[nodiscard]] Backups::NodeProgress node_progress() const;
@@ -116,6 +123,8 @@ class CheckpointScheduler {
   // Outgoing snapshots and backups have priority over the next checkpoint until this time. They get
   // as much of the worker's time as checkpoints do, so they finish under any write load.
   Instant yield_to_streams_until_ = Instant::min();
+  Instant stall_for_streams_until_ = Instant::min();  // replaces that time while writes wait
+  std::uint64_t file_bytes_before_checkpoint_ = 0;
   std::optional<Instant> stalled_since_;  // when writes began waiting for the current job
   std::uint64_t syncs_seen_ = 0;          // WAL sync count at the last call of maintain()
   Instant last_busy_at_;                  // see idle_time()

@@ -1,10 +1,17 @@
 #include "node/checkpoint/checkpoint_worker.hpp"
 
+#include <algorithm>
 #include <utility>
 
 #include "base/check.hpp"
 
 namespace kvcluster::node {
+namespace {
+
+// A file system takes about 0.3 s to free this much.
+constexpr std::uint64_t kDeleteStepBytes = 512U << 20U;
+
+}  // namespace
 
 std::optional<CheckpointerReport> CheckpointWorker::perform(CheckpointerJob job) {
   return std::visit([this](auto& typed_job) { return run(std::move(typed_job)); }, job);
@@ -21,6 +28,8 @@ CheckpointWorker::OptionalReport CheckpointWorker::run(storage::CheckpointJob jo
 }
 
 CheckpointWorker::OptionalReport CheckpointWorker::run(Dispose old) {
+  if (old.layers.base.use_count() == 1 && old.layers.base->tree().shrink_deleted(kDeleteStepBytes))
+    return Unfinished{std::move(old)};
   return Disposed{std::exchange(old.layers, {}).file_bytes};
 }
 
@@ -29,12 +38,49 @@ CheckpointWorker::OptionalReport CheckpointWorker::run(PreallocateSpare /*spare*
 }
 
 CheckpointWorker::OptionalReport CheckpointWorker::run(RemoveSegments /*job*/) {
-  return SegmentsRemoved{store_.wal().spares().remove_obsolete()};
+  return SegmentsRemoved{store_.wal().spares().remove_obsolete(kDeleteStepBytes)};
 }
 
-CheckpointWorker::OptionalReport CheckpointWorker::run(CompactFile /*job*/) {
-  if (incoming_) return FileCompacted{fail(ErrorCode::kBusy, "a snapshot is being received")};
-  return FileCompacted{store_.compact_checkpoint()};
+CheckpointWorker::OptionalReport CheckpointWorker::run(CompactFile job) {
+  auto report = copy_records(job);
+  if (report) return std::move(*report);
+  FileCompacted failed{std::unexpected(std::move(report).error())};
+  if (const auto writer = std::exchange(copy_, {}).writer)
+    failed.abandoned = {.base = writer->environment(), .file_bytes = writer->next_offset()};
+  return failed;
+}
+
+Result<CheckpointerReport> CheckpointWorker::copy_records(const CompactFile& job) {
+  constexpr std::uint64_t kBufferBytes = 64U << 10U;
+  if (job.step == CompactFile::Step::kAbandon) return fail(ErrorCode::kBusy, "a checkpoint is due");
+  if (job.step == CompactFile::Step::kFirst && !incoming_) {
+    auto reader = store_.open_snapshot();
+    if (!reader) return std::unexpected(std::move(reader).error());
+    auto writer = store_.begin_install();
+    if (!writer) return std::unexpected(std::move(writer).error());
+    copy_ = {std::move(*reader), std::move(*writer)};
+  }
+  if (!copy_.writer) return fail(ErrorCode::kBusy, "a snapshot is being received");
+  const std::uint64_t end = copy_.writer->next_offset() + job.bytes;
+  for (bool done = false; !done;) {
+    const std::uint64_t offset = copy_.writer->next_offset();
+    if (offset == end) return CompactionAdvanced{copy_.reader->position()};
+    const auto chunk = copy_.reader->read(offset, std::min(kBufferBytes, end - offset));
+    KV_TRY(chunk);
+    KV_TRY(copy_.writer->write(offset, chunk->data.view()));
+    done = chunk->done;
+  }
+  auto written = std::exchange(copy_, {}).writer->finish_copy();
+  KV_TRY(written);
+  return FileCompacted{std::move(written->environment)};
+}
+
+// The stream's digest covers the skipped bytes, so they must be read too. After an error, the read
+// of `offset` fails in the same way.
+bool CheckpointWorker::skip_toward(storage::SnapshotReader& reader, std::uint64_t offset) const {
+  constexpr std::uint64_t kChunksPerStep = 8;
+  const std::uint64_t next = reader.last_offset() + kChunksPerStep * chunk_bytes_;
+  return next < offset && reader.read(next, 0).has_value();
 }
 
 CheckpointWorker::OptionalReport CheckpointWorker::run(ScrubStep step) {
@@ -46,12 +92,12 @@ CheckpointWorker::OptionalReport CheckpointWorker::run(ScrubStep step) {
 
 CheckpointWorker::OptionalReport CheckpointWorker::run(const raft::SnapshotRead& read) {
   auto chunk = read_chunk(read);
-  if (chunk) return SnapshotChunkRead{std::move(*chunk)};
+  if (chunk) return std::move(*chunk);
   outgoing_.erase(read.to);
   return SnapshotReadFailed{read.to, std::move(chunk).error()};
 }
 
-Result<raft::SnapshotChunk> CheckpointWorker::read_chunk(const raft::SnapshotRead& read) {
+Result<CheckpointerReport> CheckpointWorker::read_chunk(const raft::SnapshotRead& read) {
   OutgoingSnapshot& outgoing = outgoing_[read.to];
   auto& reader = outgoing.reader;
   // A new transfer uses the newest checkpoint. A transfer in progress keeps its original one.
@@ -64,15 +110,17 @@ Result<raft::SnapshotChunk> CheckpointWorker::read_chunk(const raft::SnapshotRea
     if (!opened) return std::unexpected(std::move(opened).error());
     outgoing = {.reader = std::move(*opened), .check = std::make_unique<storage::SnapshotCheck>()};
   }
+  if (same_snapshot && skip_toward(*reader, read.offset)) return Unfinished{read};
   auto chunk = reader->read(read.offset, chunk_bytes_);
   if (!chunk) return std::unexpected(std::move(chunk).error());
   KV_TRY(outgoing.verify(read.offset, *chunk));
-  return raft::SnapshotChunk{.to = read.to,
-                             .last = reader->meta().applied,
-                             .configuration = reader->meta().configuration,
-                             .offset = read.offset,
-                             .data = std::move(chunk->data),
-                             .done = chunk->done};
+  return SnapshotChunkRead{{.to = read.to,
+                            .last = reader->meta().applied,
+                            .configuration = reader->meta().configuration,
+                            .offset = read.offset,
+                            .data = std::move(chunk->data),
+                            .done = chunk->done},
+                           reader->position()};
 }
 
 // The check needs the stream from its first byte. A resumed transfer skips the start, so only its
@@ -102,6 +150,7 @@ CheckpointWorker::OptionalReport CheckpointWorker::run(const raft::SnapshotStore
 Result<SnapshotChunkStored> CheckpointWorker::store_chunk(const raft::SnapshotStore& chunk) {
   if (chunk.offset == 0 || !incoming_ || incoming_->last != chunk.last) {
     incoming_.reset();  // discard any partial transfer first
+    copy_ = {};         // the snapshot replaces the file that is being compacted
     auto new_writer = store_.begin_install();
     if (!new_writer) return std::unexpected(std::move(new_writer).error());
     incoming_ = IncomingSnapshot{.last = chunk.last, .writer = std::move(*new_writer)};
@@ -112,6 +161,7 @@ Result<SnapshotChunkStored> CheckpointWorker::store_chunk(const raft::SnapshotSt
   SnapshotChunkStored result;
   result.stored.last = chunk.last;
   result.stored.next_offset = writer.next_offset();
+  result.position = incoming_->check->position();
   if (!chunk.done) return result;
 
   const auto summary = incoming_->check->finish();
@@ -144,13 +194,15 @@ CheckpointWorker::OptionalReport CheckpointWorker::run(const BackupRead& read) {
       return report;
     }
     report.applied = (*opened)->meta().applied;
-    report.approximate_bytes = (*opened)->approximate_bytes();
+    report.position = (*opened)->position();
     backups_[read.backup] = std::move(*opened);
     return report;
   }
   const auto found = backups_.find(read.backup);
   KV_CHECK(found != backups_.end(), "a backup must be opened before it is read");
+  if (skip_toward(*found->second, read.offset)) return Unfinished{read};
   auto chunk = found->second->read(read.offset, chunk_bytes_);
+  report.position = found->second->position();
   if (chunk) {
     report.data = std::move(chunk->data);
   } else {

@@ -1,5 +1,6 @@
 // Runs the background storage jobs that CheckpointScheduler submits. Jobs run sequentially. Most
-// produce a report for Node::on_checkpointer_report().
+// produce a report for Node::on_checkpointer_report(). Writes may be waiting for the next
+// checkpoint, so work that grows with the data is divided into steps.
 //
 // The server runs the worker on its own thread. The simulator runs each job as an event.
 #pragma once
@@ -30,8 +31,13 @@ struct Dispose {
 struct PreallocateSpare {};
 // Deletes the retired WAL segments that will not be reused.
 struct RemoveSegments {};
-// Copies the live records to a new checkpoint file.
-struct CompactFile {};
+// Copies the next live records to a new checkpoint file, which finally replaces the current one.
+// Requires: no checkpoint is written between the steps.
+struct CompactFile {
+  enum class Step : std::uint8_t { kFirst, kNext, kAbandon };
+  Step step = Step::kFirst;
+  std::uint64_t bytes = 0;
+};
 // Verifies the next part of the checkpoint against its state checksum (the scrub). Starts from the
 // beginning if no scrub is in progress.
 struct ScrubStep {
@@ -59,6 +65,10 @@ using CheckpointerJob = std::variant<storage::CheckpointJob, Dispose, Preallocat
 
 // --- reports
 
+// The job has done a part of its work, and must be submitted again.
+struct Unfinished {
+  CheckpointerJob job;
+};
 struct CheckpointWritten {
   storage::CheckpointJob job;
   Status status;
@@ -73,15 +83,20 @@ struct SparePreallocated {
 struct SegmentsRemoved {
   Status status;
 };
+struct CompactionAdvanced {
+  storage::SnapshotPosition position;
+};
 struct FileCompacted {
   // The LMDB environment of the compacted copy.
   Result<std::shared_ptr<storage::Environment>> environment;
+  storage::OldLayers abandoned{};  // the partial copy, if any
 };
 struct Scrubbed {
   Result<storage::Scrub::StepResult> progress;
 };
 struct SnapshotChunkRead {
   raft::SnapshotChunk chunk;
+  storage::SnapshotPosition position{};
 };
 struct SnapshotReadFailed {
   NodeId to;
@@ -91,19 +106,21 @@ struct SnapshotChunkStored {
   raft::SnapshotStored stored;
   std::optional<storage::InstalledSnapshot> installed;  // the node adopts it before it replies
   std::optional<Error> error;                           // set if the chunk was rejected
+  storage::SnapshotPosition position{};
 };
 struct BackupChunkRead {
   std::uint64_t backup = 0;
   std::uint64_t reply_id = 0;
   bool is_first = false;
-  raft::EntryId applied{};              // last entry included in the backup
-  std::uint64_t approximate_bytes = 0;  // size of the entire backup
-  Slice data{};                         // empty at the end of the stream
+  raft::EntryId applied{};  // last entry included in the backup
+  Slice data{};             // empty at the end of the stream
   std::optional<Error> error{};
+  storage::SnapshotPosition position{};
 };
-using CheckpointerReport = std::variant<CheckpointWritten, Disposed, SparePreallocated,
-                                        SegmentsRemoved, FileCompacted, Scrubbed, SnapshotChunkRead,
-                                        SnapshotReadFailed, SnapshotChunkStored, BackupChunkRead>;
+using CheckpointerReport =
+    std::variant<CheckpointWritten, Disposed, SparePreallocated, SegmentsRemoved, FileCompacted,
+                 Scrubbed, SnapshotChunkRead, SnapshotReadFailed, SnapshotChunkStored,
+                 BackupChunkRead, CompactionAdvanced, Unfinished>;
 
 // Returns true for errors that are fatal for the node when they appear in a report.
 [[nodiscard]] inline bool is_disk_failure(const Error& error) {
@@ -134,7 +151,10 @@ class CheckpointWorker {
   [[nodiscard]] OptionalReport run(const EndSnapshotReads& end);
   [[nodiscard]] OptionalReport run(const BackupRead& read);
   [[nodiscard]] OptionalReport run(const EndBackup& end);
-  [[nodiscard]] Result<raft::SnapshotChunk> read_chunk(const raft::SnapshotRead& read);
+  [[nodiscard]] Result<CheckpointerReport> copy_records(const CompactFile& job);
+  // Takes one step toward a distant `offset`. Returns false if the read need not be postponed.
+  [[nodiscard]] bool skip_toward(storage::SnapshotReader& reader, std::uint64_t offset) const;
+  [[nodiscard]] Result<CheckpointerReport> read_chunk(const raft::SnapshotRead& read);
   [[nodiscard]] Result<SnapshotChunkStored> store_chunk(const raft::SnapshotStore& chunk);
 
   // Outgoing snapshots are verified, because the state checksum may have been corrupted in memory
@@ -161,6 +181,11 @@ class CheckpointWorker {
     std::unique_ptr<storage::SnapshotCheck> check = std::make_unique<storage::SnapshotCheck>();
   };
   std::optional<IncomingSnapshot> incoming_;
+  struct Copy {
+    std::unique_ptr<storage::SnapshotReader> reader;
+    std::unique_ptr<storage::SnapshotWriter> writer;
+  };
+  Copy copy_;  // null unless a compaction is in progress
 };
 
 }  // namespace kvcluster::node

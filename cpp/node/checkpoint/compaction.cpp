@@ -2,7 +2,9 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <chrono>
+#include <utility>
 
 #include "base/check.hpp"
 
@@ -33,6 +35,13 @@ bool Compaction::due(Instant now, const Activity& activity) const {
     // changes serves as an estimate.
     return changed_bytes_ >= file.used_bytes / kChangedDivisor;
   }
+  if (is_long()) {
+    // The time without a checkpoint so far predicts the time until the next one.
+    const Duration expected = std::chrono::seconds(file.used_bytes / short_bytes_);
+    if (activity.is_streaming || activity.is_checkpoint_due ||
+        now - quiet_since_ < std::max(expected, min_quiet_))
+      return false;
+  }
   // A busy node tolerates more unused pages, because its next checkpoints will reuse them.
   // While a snapshot or backup is being read, no page is reused. A compaction then frees nothing,
   // but it ends the growth, because the reader stays on the old file.
@@ -44,17 +53,48 @@ bool Compaction::due(Instant now, const Activity& activity) const {
   return is_large && file.unused_bytes() > file.used_bytes + tolerated;
 }
 
-Status Compaction::begin(Instant now) {
-  KV_CHECK(!in_progress_, "a compaction is already in progress");
-  in_progress_ = true;
-  started_at_ = now;
-  changed_bytes_ = 0;
-  return node_.ports.workers.submit_job(CompactFile{});
+bool Compaction::growth_would_stall_writes() const {
+  constexpr std::uint64_t kMarginDivisor = 16;  // a few checkpoints of a large file
+  return is_long() && node_.quota.needs_compaction(live_bytes() / kMarginDivisor);
 }
 
-Status Compaction::on_compacted(Instant now, const FileCompacted& compacted) {
-  KV_CHECK(in_progress_, "no compaction was submitted");
-  in_progress_ = false;
+Status Compaction::begin(Instant now) {
+  KV_CHECK(!in_progress(), "a compaction is already in progress");
+  progress_.emplace("compaction", now);
+  started_at_ = now;
+  const bool is_needed = node_.quota.needs_compaction() || node_.quota.disk_full();
+  may_abandon_ = is_long() && !is_needed;
+  if (is_long() && is_needed) {
+    node_.ports.log.warn(
+        fmt::format("compacting {} bytes of data, because only {} bytes of the disk are free. "
+                    "Writes may wait until it ends. Add disk space, or see "
+                    "docs/runbooks/members.md#shrink-a-large-file",
+                    live_bytes(), node_.quota.free_bytes()),
+        {{"event", "long_compaction"}, {"bytes", live_bytes()}});
+  }
+  return submit(CompactFile::Step::kFirst);
+}
+
+Status Compaction::submit(CompactFile::Step step) {
+  constexpr std::uint64_t kStepsPerSecond = 8;
+  return node_.ports.workers.submit_job(CompactFile{step, short_bytes_ / kStepsPerSecond});
+}
+
+Status Compaction::on_advanced(Instant now, storage::SnapshotPosition position,
+                               bool is_checkpoint_due) {
+  KV_CHECK(progress_, "no compaction was submitted");
+  progress_->update(node_.ports.log, now, position.done, position.total);
+  if (!may_abandon_ || !is_checkpoint_due) return submit(CompactFile::Step::kNext);
+  min_quiet_ = 2 * std::max(min_quiet_, now - started_at_);
+  node_.ports.log.info("abandoning the compaction, because a checkpoint is due",
+                       {{"event", "compaction_abandoned"}});
+  return submit(CompactFile::Step::kAbandon);
+}
+
+Status Compaction::on_compacted(Instant now, FileCompacted compacted) {
+  KV_CHECK(in_progress(), "no compaction was submitted");
+  progress_.reset();
+  if (compacted.environment || !may_abandon_) changed_bytes_ = 0;
   pause_until_ = now + kMinCompactionPause + kCompactionPauseFactor * (now - started_at_);
   if (!compacted.environment) {
     const Error& error = compacted.environment.error();
@@ -63,8 +103,9 @@ Status Compaction::on_compacted(Instant now, const FileCompacted& compacted) {
     }
     node_.ports.log.debug("compaction skipped: " + error.message(),
                           {{"event", "compaction_skipped"}});
-    return {};
+    return disposal_.dispose(std::move(compacted.abandoned));
   }
+  min_quiet_ = {};
   const std::uint64_t before = node_.store.table().usage().file_bytes;
   KV_TRY(disposal_.dispose(node_.store.table().move_base(*compacted.environment)));
   const std::uint64_t after = node_.store.table().usage().file_bytes;

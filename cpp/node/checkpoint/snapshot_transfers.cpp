@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include <chrono>
 #include <utility>
 
 namespace kvcluster::node {
@@ -9,9 +10,12 @@ namespace kvcluster::node {
 Status SnapshotTransfers::start(Instant now, replica::Output& out) {
   if (!out.snapshot_reads.empty() || out.snapshot_store) last_active_ = now;
   for (const raft::SnapshotRead& read : out.snapshot_reads) {
-    recipients_.insert(read.to);
+    if (read.offset == 0) recipients_.erase(read.to);
+    recipients_.try_emplace(read.to, fmt::format("snapshot for node {}", read.to.value()), now);
     KV_TRY(ports_.workers.submit_job(read));
   }
+  if (out.snapshot_store && out.snapshot_store->offset == 0)
+    incoming_.emplace("incoming snapshot", now);
   return out.snapshot_store ? ports_.workers.submit_job(std::move(*out.snapshot_store)) : Status();
 }
 
@@ -26,10 +30,30 @@ Status SnapshotTransfers::release_finished(const replica::Output& out) {
   return replica_.core().role() == raft::Role::kLeader ? Status() : release_all();
 }
 
+Status SnapshotTransfers::release_unused() {
+  constexpr auto kMaxSilence = std::chrono::seconds(60);  // as for a backup
+  if (recipients_.empty()) return {};
+  for (const raft::PeerStatus& peer : replica_.core().status().peers) {
+    if (peer.silence >= kMaxSilence || !peer.installing_snapshot) KV_TRY(release(peer.id));
+  }
+  return {};
+}
+
 Status SnapshotTransfers::release_all() {
   if (recipients_.empty()) return {};
   recipients_.clear();
   return ports_.workers.submit_job(EndSnapshotReads{kNoNode});
+}
+
+void SnapshotTransfers::list_jobs(std::vector<JobProgress>& jobs) const {
+  for (const auto& [peer, progress] : recipients_) jobs.push_back(progress);
+  if (incoming_ && replica_.core().is_receiving_snapshot()) jobs.push_back(*incoming_);
+}
+
+void SnapshotTransfers::on_read(Instant now, SnapshotChunkRead read) {
+  if (const auto found = recipients_.find(read.chunk.to); found != recipients_.end())
+    found->second.update(ports_.log, now, read.position.done, read.position.total);
+  replica_.snapshot_chunk(now, std::move(read.chunk));
 }
 
 Status SnapshotTransfers::on_read_failed(Instant now, const SnapshotReadFailed& failed) {
@@ -50,6 +74,7 @@ Status SnapshotTransfers::on_stored(Instant now, const SnapshotChunkStored& stor
                                 stored.stored.last.index.value(), stored.error->message()),
                     {{"event", "snapshot_refused"}, {"index", stored.stored.last.index}});
   }
+  if (incoming_) incoming_->update(ports_.log, now, stored.position.done, stored.position.total);
   replica_.snapshot_stored(now, stored.stored);
   return {};
 }

@@ -394,6 +394,13 @@ class LmdbTree final : public Tree {
     return lmdb_status(rc, "cannot open the checkpoint", path_);
   }
 
+  bool shrink_deleted(std::uint64_t bytes) override {
+    int file = -1;
+    struct stat info{};
+    return ::mdb_env_get_fd(handle_.get(), &file) == 0 && ::fstat(file, &info) == 0 &&
+           info.st_nlink == 0 && std::cmp_greater(info.st_size, bytes) &&
+           ::ftruncate(file, info.st_size - static_cast<off_t>(bytes)) == 0;
+  }
   Result<std::unique_ptr<TreeView>> begin_read() override {
     MDB_txn* transaction = nullptr;
     KV_TRY(lmdb_status(::mdb_txn_begin(handle_.get(), nullptr, MDB_RDONLY, &transaction),

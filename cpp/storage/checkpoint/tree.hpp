@@ -107,6 +107,9 @@ class TreeWriter {
 class Tree {
  public:
   virtual ~Tree() = default;
+  // Frees the last `bytes` of a deleted file that is larger than that, or returns false. Closing
+  // the file frees the rest. Requires: the tree will not be used again.
+  [[nodiscard]] virtual bool shrink_deleted(std::uint64_t /*bytes*/) { return false; }
   [[nodiscard]] virtual Result<std::unique_ptr<TreeView>> begin_read() = 0;
   [[nodiscard]] virtual Result<std::unique_ptr<TreeWriter>> begin_write() = 0;
   [[nodiscard]] virtual TreeCheck check() const = 0;

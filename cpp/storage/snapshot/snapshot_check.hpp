@@ -45,6 +45,10 @@ class SnapshotCheck {
 
   // Returns true once the trailer has been parsed.
   [[nodiscard]] bool complete() const { return parser_.complete(); }
+  [[nodiscard]] SnapshotPosition position() const {
+    return {data_size_of(bytes_, parser_.counts()),
+            expected_ ? expected_->counts.sizes.total() : 0};
+  }
 
  private:
   [[nodiscard]] Status add(const SnapshotRecord& record);

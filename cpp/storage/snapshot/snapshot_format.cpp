@@ -3,12 +3,18 @@
 #include <fmt/format.h>
 
 #include <cstring>
+#include <numeric>
 
 #include "base/codec.hpp"
 
 namespace kvcluster::storage {
 std::unexpected<Error> malformed_snapshot(std::string_view what) {
   return fail(ErrorCode::kCorruption, fmt::format("malformed snapshot: {}", what));
+}
+
+std::uint64_t data_size_of(std::uint64_t stream_bytes, const SpaceCounts& records) {
+  constexpr std::uint64_t kExtraBytes = kv::DataSizes::kRecordOverhead - kRecordPrefixBytes;
+  return stream_bytes + kExtraBytes * std::reduce(records.begin(), records.end());
 }
 
 void encode_snapshot_header(const ClusterId& cluster, const CheckpointMeta& meta, Bytes& out) {

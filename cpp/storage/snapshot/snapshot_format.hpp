@@ -27,6 +27,15 @@ inline constexpr std::size_t kTrailerBytes = 1 + 8 * kv::kSpaceCount + 32;
 
 using SpaceCounts = std::array<std::uint64_t, kv::kSpaceCount>;
 
+// How far a stream has advanced. A stream does not state its length, but its header has the size of
+// the data, so both numbers are in the units of kv::DataSizes.
+struct SnapshotPosition {
+  std::uint64_t done = 0;
+  std::uint64_t total = 0;
+};
+// Converts the length of a stream's prefix, which holds `records`, to those units.
+[[nodiscard]] std::uint64_t data_size_of(std::uint64_t stream_bytes, const SpaceCounts& records);
+
 struct SnapshotRecord {
   kv::Space space = kv::Space::kData;
   BytesView key;

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "base/mutant.hpp"
+#include "kv/machine/meta.hpp"
 
 namespace kvcluster::storage {
 namespace {
@@ -30,7 +31,10 @@ Result<std::unique_ptr<SnapshotReader>> SnapshotReader::open(
 }
 
 SnapshotReader::SnapshotReader(ReadTransaction view, CheckpointMeta meta)
-    : view_(std::move(view)), meta_(std::move(meta)) {}
+    : view_(std::move(view)), meta_(std::move(meta)) {
+  if (const auto state = kv::decode_meta(meta_.state_machine))
+    data_size_ = state->counts.sizes.total();
+}
 
 SnapshotReader::~SnapshotReader() = default;
 

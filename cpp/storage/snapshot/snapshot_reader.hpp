@@ -32,8 +32,10 @@ class SnapshotReader {
   ~SnapshotReader();
 
   [[nodiscard]] const CheckpointMeta& meta() const { return meta_; }
-  // Returns the approximate size of the entire stream.
-  [[nodiscard]] std::uint64_t approximate_bytes() const { return view_.usage().used_bytes; }
+  [[nodiscard]] std::uint64_t last_offset() const { return last_offset_; }
+  [[nodiscard]] SnapshotPosition position() const {
+    return {data_size_of(buffer_offset_ + buffer_.size(), counts_), data_size_};
+  }
 
   // Returns `max_bytes` starting at `offset`, or fewer at the end of the stream. Offsets must not
   // decrease. The caller may reread the last chunk with any size, or skip ahead to resume an
@@ -49,6 +51,7 @@ class SnapshotReader {
 
   ReadTransaction view_;
   CheckpointMeta meta_;
+  std::uint64_t data_size_ = 0;
   std::unique_ptr<ReadCursor> cursor_;
   std::size_t space_ = 0;
   SpaceCounts counts_{};

@@ -36,6 +36,7 @@ class SnapshotWriter {
 
   // Returns the number of bytes received so far.
   [[nodiscard]] std::uint64_t next_offset() const { return received_; }
+  [[nodiscard]] const std::shared_ptr<Environment>& environment() const { return environment_; }
 
   // Appends a chunk. Errors:
   // - kInvalidArgument if offset != next_offset(). The chunk is ignored.

@@ -112,8 +112,12 @@ std::optional<SpareSegments::Obsolete> SpareSegments::take_obsolete() {
   return file;
 }
 
-Status SpareSegments::remove_obsolete() {
-  while (const auto file = take_obsolete()) KV_TRY(disk_.remove(file->name));
+Status SpareSegments::remove_obsolete(std::uint64_t max_bytes) {
+  while (const auto file = take_obsolete()) {
+    KV_TRY(disk_.remove(file->name));
+    if (file->bytes >= max_bytes) break;
+    max_bytes -= file->bytes;
+  }
   return {};
 }
 

@@ -52,7 +52,8 @@ class SpareSegments {
   // Makes the spares beyond `max_spares` obsolete.
   void shrink();
   [[nodiscard]] bool has_obsolete() const;
-  [[nodiscard]] Status remove_obsolete();
+  // Stops once it has freed `max_bytes`.
+  [[nodiscard]] Status remove_obsolete(std::uint64_t max_bytes = UINT64_MAX);
   // Deletes all spare and obsolete segments to free disk space.
   [[nodiscard]] Status remove_all();
   [[nodiscard]] std::size_t count() const;

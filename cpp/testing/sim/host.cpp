@@ -178,6 +178,7 @@ void Host::make_node() {
                  .limit = {.log_bytes = profile.checkpoint_limit_bytes}},
       .segment_bytes = profile.wal.segment_bytes,
       .idle = profile.log_idle,
+      .short_compaction_bytes = profile.short_compaction_bytes,
       .min_compaction_bytes = profile.min_compaction_bytes,
       .scrub_interval = profile.scrub_interval,
       .scrub_step_bytes = profile.scrub_step_bytes};

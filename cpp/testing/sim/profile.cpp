@@ -63,6 +63,7 @@ void randomize_maintenance(Random random, Profile& profile) {
   profile.min_compaction_bytes = pick<std::uint64_t>(random, {1000, 20'000, 1U << 20U});
   profile.scrub_interval = milliseconds(pick<std::uint64_t>(random, {1, 3000, 3'600'000}));
   profile.scrub_step_bytes = pick<std::uint64_t>(random, {300, 3000, 1U << 20U});
+  profile.short_compaction_bytes = pick<std::uint64_t>(random, {2000, 20'000, 1U << 26U});
 }
 
 void randomize_network(Random& random, Profile& profile) {

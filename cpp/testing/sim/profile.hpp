@@ -67,6 +67,7 @@ struct Profile {
   std::uint64_t checkpoint_limit_bytes = UINT64_MAX;  // log growth at which apply waits
   std::size_t watch_buffer_bytes = 4096;
   std::uint64_t min_free_disk_bytes = 0;
+  std::uint64_t short_compaction_bytes = 1U << 26U;
   std::uint64_t min_compaction_bytes = 0;   // threshold for compacting the checkpoint file
   std::uint32_t bad_snapshot_permille = 0;  // rate of chunks corrupted in transit
   std::uint32_t chunk_error_permille = 0;   // rate of transient snapshot read errors

@@ -1,5 +1,6 @@
 """The progress display of long-running commands, on standard error."""
 
+import math
 import sys
 import time
 from typing import Self
@@ -26,6 +27,9 @@ class ProgressDisplay:
         self._live = Live(console=console, transient=True, redirect_stdout=sys.stdout.isatty())
         self._next_line_at = time.monotonic() + _LINE_INTERVAL_SECONDS
         self._shows_status = False
+        self._phase: str | None = None
+        self._done = 0
+        self._start = (0.0, 0)  # The time and the amount at the first report of the phase.
 
     def __enter__(self) -> Self:
         if self._is_terminal:
@@ -37,9 +41,19 @@ class ProgressDisplay:
 
     def __call__(self, phase: str, done: int, total: int | None) -> None:
         """Reports the progress of a phase."""
+        now = time.monotonic()
+        if phase != self._phase or done < self._done:
+            self._start = now, done
+        self._phase, self._done = phase, done
         amount = self._format(done)
         if total:
             amount += f" of {self._format(total)} ({min(done / total, 1):.0%})"
+            started_at, first = self._start
+            if first < done < total:
+                left = math.ceil((now - started_at) * (total - done) / (done - first))
+                amount += (
+                    f", about {left // 60} min left" if left >= 120 else f", about {left} s left"
+                )
         self._shows_status = False
         if self._is_terminal:
             row = Table.grid(padding=(0, 1))

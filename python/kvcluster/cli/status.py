@@ -96,7 +96,18 @@ def render(survey: Survey, title: str | None = None) -> Group:
         f"node {node.id}: learner, not a voter yet" for node in survey.nodes if node.is_learner
     ]
     hints = tls_hints(" ".join(survey.problems))
-    return Group(show.node_table(rows, title), *map(Text, survey.problems + hints + learners))
+    notes = survey.problems + hints + learners + _jobs(survey)
+    return Group(show.node_table(rows, title), *map(Text, notes))
+
+
+def _jobs(survey: Survey) -> list[str]:
+    """Describes the snapshots, backups and compactions in progress."""
+    return [
+        f"node {node.id}: {text(mapping(job)['text'])}"
+        for node in survey.nodes
+        if node.status
+        for job in node.status.fields.get("jobs", [])
+    ]
 
 
 def _surveyor(connection: ConnectionOptions, timeout: float) -> Surveyor:
@@ -125,7 +136,8 @@ def _wait(observe: Callable[[], Survey], timeout: float) -> tuple[Survey, bool]:
             ]
             if survey.leader and not pending:
                 return survey, True
-            progress.status(f"Waiting for {pending[0] if pending else 'a leader'}")
+            waiting = f"Waiting for {pending[0] if pending else 'a leader'}"
+            progress.status("; ".join([waiting, *_jobs(survey)]))
     return survey, False
 
 

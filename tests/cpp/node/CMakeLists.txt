@@ -9,6 +9,7 @@ kv_test(node
     exports_test.cpp
     inline_sync_test.cpp
     log_writer_test.cpp
+    long_jobs_test.cpp
     node_directory_test.cpp
     node_test.cpp
     peers_admission_test.cpp

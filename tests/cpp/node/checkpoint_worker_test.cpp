@@ -57,6 +57,7 @@ class CheckpointWorkerTest : public ::testing::Test {
     for (;;) {
       auto report = worker->perform(raft::SnapshotRead{NodeId(2), last, offset});
       if (auto* const failed = std::get_if<SnapshotReadFailed>(&*report)) return failed->error;
+      if (std::holds_alternative<Unfinished>(*report)) continue;
       const raft::SnapshotChunk& chunk = std::get<SnapshotChunkRead>(*report).chunk;
       if (chunk.done) return std::nullopt;
       last = chunk.last;
@@ -117,6 +118,31 @@ TEST_F(CheckpointWorkerTest, ReadsOnlyChunksThatExist) {
   EXPECT_TRUE(can_read(Index(1), 0)) << "a transfer can start over with the newest checkpoint";
   EXPECT_TRUE(can_read(state->applied(), 0)) << "a chunk can be repeated";
   EXPECT_FALSE(can_read(Index(1), 100));
+}
+
+TEST_F(CheckpointWorkerTest, SkipsToDistantOffsetInSteps) {
+  checkpoint();
+  ASSERT_TRUE(worker->perform(BackupRead{}));
+  ASSERT_TRUE(worker->perform(raft::SnapshotRead{NodeId(2), {}, 0}));
+  const auto in_two_steps = [&](CheckpointerJob job) {
+    return *worker->perform(std::get<Unfinished>(*worker->perform(std::move(job))).job);
+  };
+  const Slice expected = opened.store->open_snapshot().value()->read(1000, 100).value().data;
+  auto report = in_two_steps(BackupRead{.offset = 1000, .is_first = false});
+  EXPECT_EQ(std::get<BackupChunkRead>(report).data.view(), expected.view());
+  report = in_two_steps(raft::SnapshotRead{NodeId(2), {{Term(1), state->applied()}}, 1000});
+  EXPECT_EQ(std::get<SnapshotChunkRead>(report).chunk.data.view(), expected.view());
+}
+
+TEST_F(CheckpointWorkerTest, IncomingSnapshotEndsCompaction) {
+  checkpoint();
+  const Slice data = opened.store->open_snapshot().value()->read(0, 1U << 20U).value().data;
+  auto report = worker->perform(CompactFile{.bytes = 100});
+  ASSERT_TRUE(std::holds_alternative<CompactionAdvanced>(*report));
+  report = worker->perform(raft::SnapshotStore{{Term(1), state->applied()}, {}, 0, data, true});
+  EXPECT_TRUE(std::get<SnapshotChunkStored>(*report).installed);
+  report = worker->perform(CompactFile{CompactFile::Step::kNext, 100});
+  EXPECT_FALSE(std::get<FileCompacted>(*report).environment);
 }
 
 TEST_F(CheckpointWorkerTest, IncomingSnapshotExcludesCompactionAndOtherSnapshots) {

@@ -201,11 +201,16 @@ TEST_P(StoreTest, CompactionShrinksFileAndPreservesData) {
   EXPECT_LT(before.used_bytes, 100'000U);
 
   table.put(kv::Space::kData, "new", "value");
-  const auto environment = opened.store->compact_checkpoint();
-  ASSERT_TRUE(environment.has_value()) << environment.error().message();
-  auto old = table.move_base(*environment);
+  const auto writer = opened.store->begin_install().value();
+  const Slice stream = opened.store->open_snapshot().value()->read(0, SIZE_MAX).value().data;
+  ASSERT_TRUE(writer->write(0, stream.view()));
+  EXPECT_FALSE(table.base().environment()->tree().shrink_deleted(1)) << "the file is in use";
+  auto old = table.move_base(writer->finish_copy().value().environment);
   ASSERT_TRUE(old.has_value());
   EXPECT_EQ(old->base.use_count(), 1) << "the caller must hold the last reference to the old file";
+  const std::uint64_t step = before.file_bytes / 3 * 2;
+  EXPECT_EQ(old->base->tree().shrink_deleted(step), options.disk == nullptr);
+  EXPECT_FALSE(old->base->tree().shrink_deleted(step)) << "less than a step is left";
   old->base.reset();
   EXPECT_LT(table.usage().file_bytes, 10 * table.usage().write_overhead_bytes);  // ten pages
   EXPECT_EQ(*table.get(kv::Space::kData, "kept"), "value");

@@ -195,6 +195,8 @@ TEST_F(WalSpace, CompactionLeavesAllDeletionsToTheCaller) {
   fill(4);
   EXPECT_EQ(files(), 8U) << "the other segments are reused";
   ASSERT_TRUE(wal->compact(Index(i)));
+  ASSERT_TRUE(wal->spares().remove_obsolete(options.segment_bytes));
+  EXPECT_EQ(files(), 7U);
   ASSERT_TRUE(wal->spares().remove_obsolete());
   EXPECT_EQ(files(), 6U) << "of the four unused spares, two are kept";
   open();

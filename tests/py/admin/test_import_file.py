@@ -324,4 +324,4 @@ def test_progress_without_a_terminal_prints_periodic_lines(
         for second in range(8):
             now[0] = second
             display("Importing", second, 10)
-    assert capsys.readouterr().err == "Importing: 5 keys of 10 keys (50%)\n"
+    assert capsys.readouterr().err == "Importing: 5 keys of 10 keys (50%), about 5 s left\n"

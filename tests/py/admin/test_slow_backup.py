@@ -10,6 +10,8 @@ import redis
 
 from kvcluster import admin
 from kvcluster.admin import online_backup
+from kvcluster.cli.status import render
+from kvcluster.cli.survey import Surveyor
 from tests.py.support.clusters import StartCluster
 
 KEYS = 2000
@@ -45,6 +47,26 @@ def test_disk_use_is_bounded_and_backup_succeeds(
     cluster.wait_for(lambda: checkpoint_bytes(cluster.pid(1)) < 24 << 20, what="freeing the file")
     with start_cluster(nodes=1, faults=False, backup=tmp_path / "backup").client() as client:
         assert set(client.mget([f"key-{number}" for number in range(KEYS)])) == {b"0".rjust(1000)}
+
+
+def test_node_reports_the_progress(start_cluster: StartCluster, tmp_path: Path) -> None:
+    cluster = start_cluster(nodes=1, faults=False, options={"snapshot-chunk-bytes": 32 << 10})
+    percents: dict[int, int] = {}
+    with cluster.client() as client, cluster.node_client(1) as node:
+
+        def observe(received: int, _total: int) -> None:
+            job = node.info("persistence")["job0"]
+            assert job["seconds_left"] >= 0
+            percents[received] = job["percent"]
+            survey = Surveyor([("127.0.0.1", cluster.port(1))], {"timeout": 60}).survey()
+            note = str(render(survey).renderables[-1])
+            assert note.startswith(f"node 1: backup 1: {job['percent']}% done, about ")
+
+        client.mset({f"key-{number}": "v" * 20 for number in range(KEYS)})
+        admin.take_backup(client, tmp_path / "backup", progress=observe)
+        assert "job0" not in node.info("persistence")
+    assert len(percents) > 2
+    assert percents == {done: pytest.approx(100 * done / max(percents), abs=5) for done in percents}
 
 
 def test_read_outlasts_a_compaction(monkeypatch: pytest.MonkeyPatch) -> None:
