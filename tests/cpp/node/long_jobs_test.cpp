@@ -30,6 +30,7 @@ class LongJobTest : public NodeTest {
     first().options.checkpoints.policy.throttle.log_bytes = 1000;
     start();
     call({"MSET", "kept", Bytes(100'000, 'v'), "deleted", Bytes(400'000, 'v')});
+    save();
     call({"DEL", "deleted"});
     ASSERT_EQ(save(), kv::Reply::ok());
   }
@@ -103,6 +104,7 @@ TEST_F(LongJobTest, CompactionThatTheDiskNeedsWarnsAndKeepsTheLeader) {
   ASSERT_TRUE(scheduler().writes_must_wait());
   EXPECT_THAT(logged("apply_stalled"), IsEmpty());
   EXPECT_THAT(logged("progress"), ElementsAre(HasSubstr("compaction: ")));
+  first().free_bytes = 1U << 30U;
   first().edit_report = [](CheckpointerReport&) {};
   resume();
   EXPECT_THAT(logged("compacted"), SizeIs(1));
