@@ -8,7 +8,6 @@
 
 #include "kv/big_endian.hpp"
 #include "kv/collection/hash.hpp"
-#include "kv/commands/scripting/script_options.hpp"
 #include "kv/machine/dry_run.hpp"
 #include "kv/machine/running_request.hpp"
 #include "kv/state/overflow.hpp"
@@ -138,8 +137,9 @@ bool Rehearsal::request_key(Database database, BytesView key) const {
 bool Rehearsal::request_keys(const Request& command) const {
   bool are_present = true;
   if (calls_script(command.operation)) {
-    const ScriptRequest script(command);
-    for (const BytesView key : script.keys) are_present &= request_key(command.database, key);
+    const auto keys = std::span(command.args)
+                          .subspan(kScriptArgs.min, static_cast<std::size_t>(command.numbers[0]));
+    for (const BytesView key : keys) are_present &= request_key(command.database, key);
   }
   const KeyPositions positions = find_operation(command.operation)->args.keys;
   for (std::size_t i = 0; i < command.args.size(); ++i) {
