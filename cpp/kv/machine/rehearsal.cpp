@@ -86,12 +86,14 @@ void Rehearsal::run_parts(BytesView encoded) {
   const Operation operation = validated(peek_operation(encoded));
   if (operation == Operation::kOnce) {
     const OnceRequest once = validated(decode_once(encoded));
+    bool will_run = true;
     on_copy([&](Executor& executor) {
       const std::optional<Bytes> session = executor.session_of(once);
-      if (session && !executor.reply_to_duplicate(*session, once))
-        executor.run_in_session(*session, once, [](BytesView) { return Reply::nil(); });
+      will_run = session && !executor.reply_to_duplicate(*session, once);
+      if (will_run) executor.run_in_session(*session, once, [](BytesView) { return Reply::nil(); });
     });
-    return run_parts(once.request);
+    if (will_run) run_parts(once.request);
+    return;
   }
   if (operation == Operation::kTransaction) {
     const TransactionRequest transaction = validated(decode_transaction(encoded));
@@ -171,9 +173,20 @@ void Rehearsal::reclaim(Keyspace& copy, WallMillis time, std::uint64_t budget) c
                           skip_if_cold([&] { cost = copy.reclaim(time, 1, MutableHash::purge); });
     // Garbage has already left its stack.
     if (due && !is_freed) copy.expiry_index().update(due->key, due->time, 0);
-    if (copy.writes() == writes) return;
+    if (copy.writes() == writes) {
+      if (copy.sessions().deadline(time) <= time) request_oldest_sessions(budget - total);
+      return;
+    }
     total += cost;
   }
+}
+
+void Rehearsal::request_oldest_sessions(std::uint64_t budget) const {
+  std::size_t count = 0;
+  scan(Space::kSessionUse, {}, [&](BytesView entry, BytesView) {
+    request(Space::kSession, entry.substr(sizeof(WallMillis)), Access::kGet);
+    return ++count * record_cost(0) < budget;
+  });
 }
 
 // --- the table of the copies ---

@@ -53,6 +53,7 @@ class Rehearsal final : Table {
   bool request_key(Database database, BytesView key) const;
   [[nodiscard]] bool request_keys(const Request& command) const;
   void reclaim(Keyspace& copy, WallMillis time, std::uint64_t budget) const;
+  void request_oldest_sessions(std::uint64_t budget) const;
   void request_sibling_pages(std::uint64_t cold_page) const;
 
   bool request(Space space, BytesView key, Access access) const override;

@@ -60,6 +60,10 @@ Status CheckpointScheduler::begin_if_due() {
   if (compaction_.in_progress()) return {};
   if (needed_for_quota) request();
   if (!policy().due(load, node_.replica.core().configuration())) return {};
+  // A large file is deleted in steps, and the checkpoint would run after the first one.
+  if (disposal_.is_deleting() &&
+      node_.quota.free_bytes() < 2 * node_.store.table().next_checkpoint_bytes())
+    return {};
   const Instant now = node_.ports.machine.now();
   const Instant earliest = writes_must_wait() ? stall_for_streams_until_ : yield_to_streams_until_;
   if (is_streaming() && now < earliest) return {};

@@ -55,6 +55,7 @@ bool Evictor::may_make_room(const kv::Evaluation& write, bool is_direct, const k
 }
 
 std::vector<raft::Propose::Item> Evictor::due_evictions(std::uint64_t needed) {
+  ColdWait wait = std::exchange(sample_wait_, {});  // ends unless the sample is still needed
   const std::uint64_t limit = quota_.max_data_bytes();
   const std::uint64_t headroom = limit / kHeadroomDivisor;
   const std::uint64_t size = quota_.data_bytes();
@@ -77,10 +78,12 @@ std::vector<raft::Propose::Item> Evictor::due_evictions(std::uint64_t needed) {
       rehearsal.run([&](const kv::Keyspace& copy) { sample(sampler, copy); });
     };
     context_.prefetcher.renew_budget();
-    if (!context_.prefetcher.is_ready(sample_wait_, rehearse)) return {};
+    if (!context_.prefetcher.is_ready(wait, rehearse)) {
+      sample_wait_ = wait;
+      return {};
+    }
     request = sample(sampler_, keyspace);
   }
-  sample_wait_ = {};
   const WallMillis time = timekeeper_.time(context_.now);
   Bytes payload;
   if (request) {

@@ -139,14 +139,16 @@ Bytes Scrub::position_in(const CheckpointMeta& meta) const {
   return position;
 }
 
+// A lack of disk space or file descriptors must not stop the node. A restart then only repeats a
+// part of the pass.
 Status Scrub::save(BytesView positions, bool sync) const {
   Bytes contents;
   Encoder(contents).bytes(positions);
   Encoder(contents).u32(crc32c(positions));
   const auto file = open_or_create(store_.disk(), file_name());
-  Status saved = file ? (*file)->write_at(0, contents) : std::unexpected(file.error());
+  if (!file) return {};
+  Status saved = (*file)->write_at(0, contents);
   if (saved && sync) saved = (*file)->sync_data();
-  // A full disk must not stop the node. A restart then only repeats a part of the pass.
   return saved || saved.error().code == ErrorCode::kDiskFull ? Status() : saved;
 }
 

@@ -119,6 +119,20 @@ TEST(RehearsalTest, RequestsExpiredKeysAndGarbageTogether) {
   EXPECT_EQ(machine.table.blocking_reads, 0U);
 }
 
+TEST(RehearsalTest, RequestsExpiredSessionsTogether) {
+  constexpr WallMillis kYearMs = 365ULL * 24 * 3600 * 1000;
+  ColdMachine machine;
+  machine.repeat(200, "KV.ONCE client{} 1 SET k v");
+  machine.table.evict();
+  const auto purge = [&](Rehearsal& rehearsal) {
+    rehearsal.run_reclaim(machine.clock_ms + kYearMs, Executor::kPurgeBudget);
+  };
+  EXPECT_LT(machine.waits_for(purge), 4);
+  machine.advance_time(kYearMs);
+  EXPECT_EQ(machine.state.session_count(), 0U);
+  EXPECT_EQ(machine.table.blocking_reads, 0U);
+}
+
 TEST(RehearsalTest, CountsNothing) {
   ColdMachine machine;
   machine.run_line("SET k v");
