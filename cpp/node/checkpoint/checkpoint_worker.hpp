@@ -141,9 +141,10 @@ class CheckpointWorker {
   }
 
   [[nodiscard]] std::optional<CheckpointerReport> perform(CheckpointerJob job);
-  // Prepares the next chunk of each snapshot while its receiver stores the last one. Optional.
+  // Prepares the next chunk of each stream while its receiver stores the last one. Optional.
   void encode_ahead() {
     for (const auto& [peer, outgoing] : outgoing_) outgoing.reader->encode_ahead(chunk_bytes_);
+    for (const auto& [id, reader] : backups_) reader->encode_ahead(chunk_bytes_);
   }
 
  private:
