@@ -1,7 +1,10 @@
 #include "kv/machine/rehearsal.hpp"
 
+#include <absl/container/flat_hash_map.h>
+
 #include <algorithm>
 #include <chrono>
+#include <iterator>
 #include <span>
 #include <tuple>
 #include <vector>
@@ -26,6 +29,49 @@ Limits rehearsal_limits(Limits limits) {
 
 // The time to ask the kernel about a record, or to copy the state, in bytes of Meter::work().
 constexpr std::size_t kRehearsalStepWork = 2048;
+
+using PageNumbers = std::vector<std::uint64_t>;
+
+PageNumbers owned_pages(BytesView bytes) {
+  const Page page(bytes);
+  PageNumbers owned;
+  append_owned_pages(page, 0, page.size(), owned);
+  return owned;
+}
+
+// The parts of page trees that a command has read.
+struct ReadPages {
+  explicit ReadPages(const std::map<std::uint64_t, BytesView>& read) : pages(read) {
+    for (const auto& [number, bytes] : pages) {
+      bool follows_leaf = false;
+      for (const std::uint64_t child : owned_pages(bytes)) {
+        parents.emplace(child, number);
+        const auto found = pages.find(child);
+        const bool is_leaf = found != pages.end() && Page(found->second).is_leaf();
+        if (std::exchange(follows_leaf, is_leaf) && is_leaf) ++adjacent_leaves;
+      }
+    }
+  }
+
+  // Returns the siblings of a page and of its ancestors. The nearest one is last.
+  [[nodiscard]] PageNumbers subtrees_around(std::uint64_t page) const {
+    PageNumbers subtrees;
+    for (; parents.contains(page); page = parents.at(page)) {
+      const PageNumbers row = owned_pages(pages.at(parents.at(page)));
+      const auto own = static_cast<std::size_t>(std::ranges::find(row, page) - row.begin());
+      for (std::size_t distance = 1; distance < row.size(); ++distance) {
+        if (own + distance < row.size()) subtrees.push_back(row[own + distance]);
+        if (distance <= own) subtrees.push_back(row[own - distance]);
+      }
+    }
+    std::ranges::reverse(subtrees);
+    return subtrees;
+  }
+
+  const std::map<std::uint64_t, BytesView>& pages;
+  absl::flat_hash_map<std::uint64_t, std::uint64_t> parents;
+  std::size_t adjacent_leaves = 0;
+};
 
 }  // namespace
 
@@ -147,7 +193,8 @@ bool Rehearsal::request_keys(const Request& command) const {
   for (std::size_t i = 0; i < command.args.size(); ++i) {
     if (command.operation == Operation::kEvict) {
       are_present &= request(Space::kData, command.args[i], Access::kGet);
-    } else if (is_key_at(positions, i, command.args.size())) {
+    } else if (command.operation == Operation::kRevisions ||
+               is_key_at(positions, i, command.args.size())) {
       are_present &= request_key(command.database, command.args[i]);
     }
   }
@@ -164,10 +211,11 @@ void Rehearsal::run_reclaim(WallMillis time, std::uint64_t budget) {
 // them.
 void Rehearsal::reclaim(Keyspace& copy, WallMillis time, std::uint64_t budget) const {
   if (time < copy.import_state().holds_expiry_until()) time = 0;
+  Bytes last_key;  // a hash is due once for each field
   for (std::uint64_t total = 0; total < budget;) {
-    pages_.clear();
     const std::uint64_t writes = copy.writes();
     const auto due = copy.expiry_index().first_due(time);
+    if (!due || std::exchange(last_key, due->key) != due->key) pages_.clear();
     std::uint64_t cost = record_cost(due ? 0 : Page::kMaxBytes);  // an estimate, for a cold item
     const bool is_freed = (!due || request(Space::kData, due->key, Access::kGet)) &&
                           skip_if_cold([&] { cost = copy.reclaim(time, 1, MutableHash::purge); });
@@ -225,25 +273,21 @@ void Rehearsal::scan(Space space, BytesView from, const Visitor& visitor) const 
   throw ColdRecord();
 }
 
-// A command that has read adjacent pages is probably reading a range, in either direction. The
-// window grows with their number, so a lookup requests no other page.
+// The window grows with the number of adjacent leaves that were read, so a range takes few
+// rehearsals and a lookup requests no other page.
 void Rehearsal::request_sibling_pages(std::uint64_t cold_page) const {
-  constexpr std::ptrdiff_t kWindowPerPage = 4;
-  std::vector<std::uint64_t> children;
-  for (const auto& [number, bytes] : pages_) {
-    const Page page(bytes);
-    append_owned_pages(page, 0, page.size(), children);
+  constexpr std::size_t kWindowPerLeaf = 4;
+  const ReadPages read(pages_);
+  std::size_t window = kWindowPerLeaf * read.adjacent_leaves;
+  if (window == 0) return;
+  for (PageNumbers stack = read.subtrees_around(cold_page); !stack.empty() && window > 0;) {
+    const Bytes key = big_endian_bytes(stack.back());
+    if (!pages_.contains(stack.back())) --window;
+    stack.pop_back();
+    if (!request(Space::kPage, key, Access::kGet)) continue;
+    if (const auto page = state_.table().get(Space::kPage, key))
+      std::ranges::reverse_copy(owned_pages(*page), std::back_inserter(stack));
   }
-  std::ptrdiff_t window = 0;
-  for (std::size_t i = 1; i < children.size(); ++i) {
-    if (pages_.contains(children[i - 1]) && pages_.contains(children[i])) window += kWindowPerPage;
-  }
-  const auto cold = std::ranges::find(children, cold_page);
-  if (cold == children.end()) return;
-  const std::span siblings(cold - std::min(window, cold - children.begin()),
-                           cold + std::min(window, children.end() - cold));
-  for (const std::uint64_t sibling : siblings)
-    request(Space::kPage, big_endian_bytes(sibling), Access::kGet);
 }
 
 }  // namespace kvcluster::kv

@@ -86,6 +86,11 @@ TEST(RehearsalTest, RequestsIndependentKeysTogether) {
   EXPECT_EQ(machine.run_cold({"MGET", "k2", "k3", "k4"}), 1);
   EXPECT_EQ(
       machine.run_cold({"EVAL_RO", "return redis.call('MGET', unpack(KEYS))", "2", "k2", "k3"}), 1);
+  Bytes watch;
+  encode_revisions(std::vector<BytesView>{"k2", "k3"}, watch);
+  EXPECT_EQ(machine.run_cold_request(watch), 1);
+  machine.repeat(4, "RPUSH ids {}");
+  EXPECT_EQ(machine.run_cold({"SORT_RO", "ids", "GET", "k*"}), 2);
   Bytes transaction;
   ASSERT_TRUE(encode_transaction(std::vector{machine.watch("k2")},
                                  Machine::encode_all({{"GET", "k3"}, {"APPEND", "k4", "w"}}), {},
@@ -99,7 +104,7 @@ TEST(RehearsalTest, ReadsAheadForARangeButNotForALookup) {
   machine.repeat(3000, "RPUSH list #{}");
   const int waits = machine.run_cold({"LINDEX", "list", "1500"});
   EXPECT_EQ(machine.disk_reads, static_cast<std::size_t>(waits));
-  EXPECT_LT(machine.run_cold({"LRANGE", "list", "0", "-1"}), 50);
+  EXPECT_LT(machine.run_cold({"LRANGE", "list", "0", "-1"}), 16);
   EXPECT_GT(machine.disk_reads, 1000U);
 }
 

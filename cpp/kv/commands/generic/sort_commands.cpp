@@ -41,7 +41,8 @@ std::optional<BytesView> look_up_pattern(const ReadContext& context, const SortP
   if (pattern.kind == SortPattern::Kind::kElement) return element;
   if (pattern.kind == SortPattern::Kind::kNone) return std::nullopt;
   const Bytes key = Bytes(pattern.prefix).append(element).append(pattern.suffix);
-  const KeyLookup lookup = context.find(key);
+  KeyLookup lookup;
+  skip_if_cold([&] { lookup = context.find(key); });
   context.meter().tick_bytes(key.size() + pattern.field.size());
   if (!lookup.live) return std::nullopt;
   if (pattern.field.empty()) {
