@@ -69,7 +69,7 @@ void Applier::apply_batch(std::size_t max_entries) {
   }
 }
 
-// The size of an entry stands for what it writes (Executor::end_entry()). A purge ends a group.
+// The size of an entry approximates what it writes (Executor::end_entry()). A purge ends a group.
 void Applier::start_group() {
   using kv::Executor;
   group_.started_at = context_.now;

@@ -58,7 +58,7 @@ def test_node_reports_the_progress(start_cluster: StartCluster, tmp_path: Path) 
             job = node.info("persistence")["job0"]
             assert job["seconds_left"] >= 0
             percents[received] = job["percent"]
-            survey = Surveyor([("127.0.0.1", cluster.port(1))], {"timeout": 60}).survey()
+            survey = Surveyor(cluster.nodes, {"timeout": 60}).survey()
             note = str(render(survey).renderables[-1])
             assert note.startswith(f"node 1: backup 1: {job['percent']}% done, about ")
 

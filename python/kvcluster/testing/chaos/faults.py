@@ -246,7 +246,7 @@ class Injector:
             # Multiplying by a prime derives an offset that is unrelated to the choice of file.
             flip_bit(files[int(fault.severity * len(files))], fault.severity * 7919 % 1)
         if fault.kind is not Kind.CORRUPT_WAL:
-            # A node that was killed during a checkpoint cannot tell that its file was modified.
+            # Forces the startup check. Undetected damage could overlap with that of another node.
             for marker in cluster.data_dir(node).glob("checkpoint-*/closed"):
                 marker.unlink()
         cluster.restart(node)
