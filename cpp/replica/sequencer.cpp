@@ -16,6 +16,9 @@ namespace {
 
 // The reads between two polls of the sockets may do this much work, which takes a few milliseconds.
 constexpr std::uint64_t kMaxReadWork = std::uint64_t{4} << 20U;
+// A cold read costs far more CPU time than a cached one, so pipelines then yield to single reads
+// sooner.
+constexpr std::uint64_t kMaxColdPipelineWork = kMaxReadWork / 16;
 constexpr std::size_t kPrefetchedReads = kv::StateMachine::kPrefetchBatchSize;
 
 // A node that is receiving a snapshot cannot serve reads however soon the cluster's long operations
@@ -299,6 +302,9 @@ bool Sequencer::run_reads(std::uint64_t id, Connection& connection, std::uint64_
   };
 
   if (!can_run() || context_.options.has_unread_replies(id)) return true;
+  if (context_.prefetcher.is_active() && reads.size() > 1 &&
+      context_.state.work() - work_before >= kMaxColdPipelineWork)
+    return false;
   context_.stopwatch.reset();
   for (std::size_t count = 0; can_run(); ++count) {
     if (!has_budget(work_before)) return false;

@@ -30,7 +30,8 @@ class StoppingDisk final : public Disk {
     return std::make_unique<StoppingFile>(*this, std::move(*file));
   }
   Result<std::unique_ptr<Tree>> open_tree(const std::string& directory, OpenMode mode) override {
-    return (path().empty() ? open_flat_tree : open_lmdb_tree)(*this, directory, mode);
+    return path().empty() ? open_flat_tree(*this, directory, mode, {0, Random(0)})
+                          : open_lmdb_tree(*this, directory, mode);
   }
   Status rename(const std::string& from, const std::string& to) override {
     KV_TRY(count_operation());
