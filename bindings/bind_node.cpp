@@ -51,6 +51,12 @@ void register_status_types(py::module_& module) {
 }
 
 void register_storage_status(py::module_& module) {
+  using replica::ColdReads;
+  record_class(
+      module, "ColdReads", "Reads of data that was not in memory, since startup.",
+      required("waits", &ColdReads::waits, "Requests and log entries that waited for the disk."),
+      required("wait_time", &ColdReads::wait_time, "Total time that they waited."),
+      required("page_faults", &ColdReads::page_faults, "Disk reads that stopped the event loop."));
   record_class(
       module, "StorageStatus", "Disk usage of a node, and storage counters since startup.",
       required("wal_bytes", &StorageStatus::wal_bytes, "Size of the log on disk."),
@@ -60,6 +66,7 @@ void register_storage_status(py::module_& module) {
       required("dirty_page_bytes", &StorageStatus::dirty_page_bytes,
                "Estimated size of the next checkpoint."),
       required("write_stalls", &StorageStatus::write_stalls, "Checkpoints that stalled writes."),
+      required("cold_reads", &StorageStatus::cold_reads, "Reads of data that was not in memory."),
       required("checkpoint_index", &StorageStatus::checkpoint_index,
                "Index of the last checkpoint."),
       required("checkpoints", &StorageStatus::checkpoints, "Completed checkpoints."),

@@ -58,8 +58,12 @@ void Checkpointer::run() {
     if (auto* const written = std::get_if<node::CheckpointWritten>(&*report)) {
       written->elapsed = monotonic_now() - begin;
     }
+    const auto* const backup = std::get_if<node::BackupChunkRead>(&*report);
+    const bool is_chunk = backup != nullptr
+                              ? !backup->data.empty()
+                              : std::holds_alternative<node::SnapshotChunkRead>(*report);
     report_(std::move(*report));
-    worker_.encode_ahead();
+    if (is_chunk) worker_.encode_ahead();
   }
 }
 
