@@ -55,7 +55,7 @@ void register_storage_status(py::module_& module) {
   record_class(
       module, "ColdReads", "Reads of data that was not in memory, since startup.",
       required("waits", &ColdReads::waits, "Requests and log entries that waited for the disk."),
-      required("wait_time", &ColdReads::wait_time, "Total time that they waited."),
+      required("wait_time_us", &ColdReads::wait_time, "Total time that they waited."),
       required("page_faults", &ColdReads::page_faults, "Disk reads that stopped the event loop."));
   record_class(
       module, "StorageStatus", "Disk usage of a node, and storage counters since startup.",

@@ -145,6 +145,11 @@ class StateHashStatus:
     diverged: Final[bool]
     history_diverged: Final[bool]
 
+class ColdReads:
+    waits: Final[int]
+    wait_time_us: Final[int]
+    page_faults: Final[int]
+
 class StorageStatus:
     wal_bytes: Final[int]
     logged_bytes: Final[int]
@@ -152,6 +157,7 @@ class StorageStatus:
     log_memory_bytes: Final[int]
     dirty_page_bytes: Final[int]
     write_stalls: Final[int]
+    cold_reads: Final[ColdReads]
     checkpoint_index: Final[int]
     checkpoints: Final[int]
     snapshots_sent: Final[int]

@@ -20,6 +20,7 @@ from typing import Literal, Self
 from kvcluster import _core
 from kvcluster._core.node import (
     ClientLimits,
+    ColdReads,
     FollowerMode,
     LogFormat,
     MemberStatus,
@@ -352,6 +353,7 @@ class Node:
 
 __all__ = [
     "ClientLimits",
+    "ColdReads",
     "FollowerMode",
     "Limits",
     "LogFormat",
