@@ -47,7 +47,7 @@ bool Prefetcher::is_cold(ColdWait& wait, absl::FunctionRef<void(kv::Rehearsal&)>
     ++wait.backoff;
   }
   wait.was_cold = true;
-  // A byte of work takes 1 to 2 ns, so long rehearsals leave half of the time to other work.
+  // A byte of work takes 1 to 2 ns, so one long rehearsal uses at most half of the loop.
   const auto rest = std::chrono::duration_cast<Duration>(std::chrono::nanoseconds(4 * work));
   wait.retry_at = now_ + std::max<Duration>(kMinRetryInterval * (1U << wait.backoff), rest);
   return true;

@@ -41,7 +41,7 @@ class CorruptRecord : public std::runtime_error {
 // Thrown during a rehearsal (machine/rehearsal.hpp) by an access that would wait for the disk.
 class ColdRecord : public std::exception {};
 
-// Calls `work`, and returns false if ColdRecord ended it. A rehearsal can then go on to work that
+// Calls `work`, and returns false if ColdRecord ended it. A rehearsal then continues with work that
 // does not depend on the record, so that many reads are in flight.
 bool skip_if_cold(const auto& work) {
   try {

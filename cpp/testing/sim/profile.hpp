@@ -84,7 +84,7 @@ struct Profile {
   // Disk
   Duration sync_min{};
   Duration sync_max{};
-  std::uint64_t cold_interval = 0;  // one in so many records of a checkpoint is cold; 0 means none
+  std::uint64_t cold_interval = 0;  // mean number of lookups per cold record; 0 means none
   // After a disk error, restart the machine, not just the process.
   bool reboots_after_failure = false;
   bool inline_sync = false;  // the event loop writes small batches itself
