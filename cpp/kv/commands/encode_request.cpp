@@ -5,6 +5,7 @@
 #include <iterator>
 
 #include "base/mutant.hpp"
+#include "kv/arguments.hpp"
 #include "kv/codec/request.hpp"
 #include "kv/codec/request_format.hpp"
 #include "kv/commands/command_table.hpp"
@@ -18,6 +19,11 @@ namespace {
 // Maximum length of client input quoted in an error message, as in Redis.
 constexpr std::size_t kMaxQuotedBytes = 128;
 
+// Redis modules name their commands PREFIX.NAME, as in JSON.SET and FT.SEARCH. Our prefix is KV.
+bool is_module_command(BytesView name) {
+  return name.contains('.') && !equals_ignoring_case(name.substr(0, 3), "kv.");
+}
+
 std::unexpected<Error> unknown_command(Arguments args) {
   Bytes text = fmt::format("ERR unknown command '{}', with args beginning with: ",
                            args[0].substr(0, kMaxQuotedBytes));
@@ -27,7 +33,9 @@ std::unexpected<Error> unknown_command(Arguments args) {
     fmt::format_to(std::back_inserter(quoted), "'{}' ",
                    arg.substr(0, kMaxQuotedBytes - quoted.size()));
   }
-  return no_such_command(text + quoted);
+  text += quoted;
+  if (is_module_command(args[0])) text += "(kvcluster has no modules, such as JSON or search)";
+  return no_such_command(text);
 }
 
 Result<RequestInfo> encode_plain(const DataCommand& command, Arguments args, const Limits& limits,

@@ -23,6 +23,17 @@ TEST(EncodeRequest, UnknownCommand) {
             "ERR unknown command 'NoSuch', with args beginning with: 'a' 'b' ");
 }
 
+TEST(EncodeRequest, ModuleCommandErrorSaysThatThereAreNoModules) {
+  for (const std::string name : {"JSON.SET", "json.get", "FT.SEARCH", "FT._LIST", "BF.ADD"}) {
+    EXPECT_EQ(encoding_error({name, "a"}),
+              "ERR unknown command '" + name +
+                  "', with args beginning with: 'a' "
+                  "(kvcluster has no modules, such as JSON or search)");
+  }
+  EXPECT_EQ(encoding_error({"Kv.NoSuch"}),
+            "ERR unknown command 'Kv.NoSuch', with args beginning with: ");
+}
+
 TEST(EncodeRequest, UnknownCommandErrorIsTruncated) {
   EXPECT_LT(encoding_error({std::string(10'000, 'n'), std::string(10'000, 'a'), "b"}).size(), 400U);
 }
