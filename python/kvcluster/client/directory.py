@@ -58,7 +58,7 @@ class Directory:
             raise ValueError("a client needs at least one node")
         self.nodes: list[Address] = [parse_address(node) for node in nodes]
         self.leader: Address | None = None
-        self._followed: Address | None = None  # The last value of `leader` other than None.
+        self._in_use: Address | None = None  # The last leader, or a node that forwarded to it.
         self._reporter: Address | None = None  # The last node that named a leader, until it fails.
         self._unreachable: dict[Address, float] = {}
         self._last = random.randrange(len(self.nodes))
@@ -118,7 +118,10 @@ class Directory:
     def follow(self, address: Address) -> None:
         self.learn(address)
         self.leader = address
-        previous, self._followed = self._followed, address
+        self._use(address)
+
+    def _use(self, address: Address) -> None:
+        previous, self._in_use = self._in_use, address
         if previous is not None and previous != address:
             _log.info(
                 "failing over from %s to %s", format_address(previous), format_address(address)
@@ -132,6 +135,8 @@ class Directory:
 
     def served(self, address: Address) -> None:
         """Records that a node completed a command that needs a leader."""
+        if self.leader is None:
+            self._use(address)
 
 
 class StickyNodeDirectory(Directory):

@@ -32,6 +32,16 @@ def test_discovers_all_nodes_from_one_seed() -> None:
     assert set(cluster.directory.nodes) == {A, B, C}
 
 
+def test_failover_to_a_node_that_forwards_is_logged(caplog: pytest.LogCaptureFixture) -> None:
+    cluster = FakeCluster(A, B)
+    cluster.directory.follow(A)
+    # B has not noticed yet that its leader failed.
+    cluster.call_one("GET k", [lost(sent=False), topology(A, B), Outcome([b"v"])])
+    assert caplog.messages[1:] == ["failing over from a:1 to b:2"]
+    cluster.call_one("GET k", [topology(B, A), Outcome([b"v"])])
+    assert len(caplog.messages) == 2
+
+
 class Tunnel(FakeCluster):
     """Only A is reachable. The cluster advertises other addresses."""
 
