@@ -1,24 +1,14 @@
 """A node reads keys that are not in memory without stopping its event loop."""
 
-import os
 import re
 from tempfile import TemporaryDirectory
 from urllib.request import urlopen
 
-from kvcluster import LocalCluster
 from tests.py.support.clusters import PatientCluster
+from tests.py.support.cold_data import SLOW_SCRUB, restart_with_cold_data
 
 # Each value has a page of its own.
 VALUES = {f"key:{i}": b"%04d" % i * 1000 for i in range(400)}
-
-
-def restart_with_cold_data(cluster: LocalCluster) -> None:
-    assert cluster.stop(1) == 0  # The kernel does not drop pages that are mapped.
-    [data] = cluster.data_dir(1).glob("checkpoint-*/data.mdb")
-    with data.open("rb") as file:
-        os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
-    cluster.restart(1)
-    cluster.wait_for_convergence()
 
 
 def counters(port: int) -> dict[str, float]:
@@ -28,16 +18,14 @@ def counters(port: int) -> dict[str, float]:
 
 
 def test_evicted_keys_are_served_as_cold_reads(reserved_port: int) -> None:
-    # A fast scrub would load the keys, and so would the startup check of a node without a scrub.
-    options = {"scrub-reads-per-second": 1, "http-port": reserved_port}
+    options = SLOW_SCRUB | {"http-port": reserved_port}
     with (
         TemporaryDirectory(dir="/var/tmp") as directory,  # /tmp may be in memory.
         PatientCluster(1, directory=directory, faults=False, options=options) as cluster,
     ):
         with cluster.node_client(1) as client:
             client.mset(VALUES)
-            client.save()
-        restart_with_cold_data(cluster)
+        restart_with_cold_data(cluster, 1)
 
         before = counters(reserved_port)
         with cluster.node_client(1) as client:
