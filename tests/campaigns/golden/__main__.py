@@ -5,7 +5,7 @@ import shutil
 import sys
 import tarfile
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
@@ -18,6 +18,7 @@ from tests.campaigns.golden.contents import GOLDEN, connect, hashes, read_conten
 from tests.campaigns.harness import VERSION
 from tests.campaigns.harness.pops import held_pops, wait_for_pending_pops
 from tests.campaigns.harness.resp import pack
+from tests.py.support.machine import Machine, stop
 
 OPTIONS = {"wal-segment-bytes": 1 << 20}
 LARGE_DATABASE_KEYS = 10_001  # Exceeds Keyspace::kSmallFlushRecords.
@@ -119,6 +120,20 @@ def write_files(files: Path) -> dict[str, str]:
     return contents
 
 
+def write_volume(volume: Path) -> None:
+    """Stops `kvcluster redis-server` in the middle of a password rotation, and keeps its files."""
+    volume.mkdir()
+    with TemporaryDirectory() as directory, ExitStack() as cleanup:
+        machine = Machine(Path(directory), cleanup)
+        node = machine.start(
+            f"--dir {volume} --bind 127.0.0.1 --appendonly yes --requirepass old",
+            KVSTORE_WAL_SEGMENT_BYTES=str(OPTIONS["wal-segment-bytes"]),
+        )
+        assert machine.cli("-a old set k v") == "OK"
+        assert machine.cli("-a old acl setuser default >old >new") == "OK"
+        stop(node)
+
+
 def without_owner(member: tarfile.TarInfo) -> tarfile.TarInfo:
     member.uid = member.gid = member.mtime = 0
     member.uname = member.gname = ""
@@ -136,6 +151,7 @@ def generate(target: Path) -> None:
         files.mkdir()
         output.mkdir()
         contents = write_files(files)
+        write_volume(files / "volume")
         with tarfile.open(output / "data.tar.xz", "w:xz") as tar:
             for path in sorted(files.iterdir()):
                 tar.add(path, path.name, filter=without_owner)

@@ -93,6 +93,33 @@ LEVEL_2_WRITES = [
     "XREADGROUP GROUP g dave CLAIM 0 STREAMS @:stream >",
     DECIMAL_SESSION,
 ]
+# A session stores the replies of these reads, so they are part of the state.
+READING_SESSION = (
+    "MULTI; INCR @:once; XINFO GROUPS @:lag; XINFO STREAM @:lag FULL; SMEMBERS @:intset; "
+    "SINTER @:intset @:integers; SUNION @:intset @:integers; SDIFF @:intset @:integers; "
+    "SMEMBERS @:past-intset; SSCAN @:intset 0 COUNT 1; SSCAN @:past-intset 0 COUNT 1; "
+    "HSCAN @:listpack-hash 0 COUNT 1; ZSCAN @:listpack-zset 0 COUNT 1; KV.ONCE @-reads 1 EXEC"
+)
+LEVEL_3_WRITES = [
+    # Groups whose unread entries are trimmed or deleted
+    *(f"XGROUP CREATE @:lag {name} 0 MKSTREAM ENTRIESREAD 0" for name in ("idle", "busy", "moved")),
+    *(f"XADD @:lag MAXLEN 3 {n}-1 f v" for n in range(1, 6)),
+    "XREADGROUP GROUP busy c COUNT 1 STREAMS @:lag >",
+    "XGROUP CREATE @:lag ahead $ ENTRIESREAD 99; XGROUP SETID @:lag moved $ ENTRIESREAD 99",
+    "COPY @:lag @:gap; XDEL @:gap 4-1; XREADGROUP GROUP busy c STREAMS @:gap >",
+    # Blocks of two entries
+    *(f"XADD @:blocks MAXLEN ~ 2 {n}-1 f <v*2000>" for n in range(1, 6)),
+    # Collections at the limits of Redis's compact encodings
+    f"SADD @:intset {' '.join(map(str, range(500, -12, -1)))}",
+    "COPY @:intset @:past-intset; SADD @:past-intset 501",
+    f"HSET @:listpack-hash {PAIRS}; ZADD @:listpack-zset {PAIRS}",
+    "CONFIG SET zset-max-listpack-entries 300",
+    READING_SESSION,
+    "CONFIG SET zset-max-listpack-entries 128",
+    # This is not a query, because the repr of an error depends on the version of redis-py.
+    "MULTI; INCR @:once; OBJECT FREQ @:string; KV.ONCE @-error 1 EXEC",
+]
+WRITES_BY_LEVEL = [WRITES, LEVEL_2_WRITES, LEVEL_3_WRITES]
 
 
 def relative_expiry(call: str) -> str:
@@ -123,6 +150,7 @@ QUERIES = [
     "CONFIG GET notify-keyspace-events",
     *SESSIONS,
 ]
+QUERIES_BY_LEVEL = [QUERIES, [DECIMAL_SESSION], [READING_SESSION, "XINFO GROUPS @:gap"]]
 READ_BY_TYPE = {
     b"string": "GET {}",
     b"hash": "HGETALL {}",
@@ -133,14 +161,15 @@ READ_BY_TYPE = {
 }
 
 
-def has_level_2(connection: redis.Connection) -> bool:
-    """The upgrade campaign also runs the workload before it raises the level."""
-    return int(run(connection, "KV.UPGRADE STATUS")[1]) >= 2
+def supported(connection: redis.Connection, by_level: list[list[str]]) -> list[str]:
+    """Returns the lines up to the cluster's level, which is lower during the upgrade campaign."""
+    level = int(run(connection, "KV.UPGRADE STATUS")[1])
+    return [line for lines in by_level[:level] for line in lines]
 
 
 def write(connection: redis.Connection, phase: str) -> None:
     run(connection, "KV.IMPORT FINISH")
-    for line in WRITES + (LEVEL_2_WRITES if has_level_2(connection) else []):
+    for line in supported(connection, WRITES_BY_LEVEL):
         run(connection, line.replace("@", phase))
     payload = run(connection, f"DUMP {phase}:zset")
     connection.send_command("RESTORE", f"{phase}:restored", 0, payload)
@@ -160,9 +189,7 @@ def queries(connection: redis.Connection) -> list[str]:
             read = READ_BY_TYPE[run(connection, f"TYPE {name}")]
             lines.append(f"SELECT {database}; {read.format(name)}")
     for phase in ("checkpoint", "wal"):
-        lines += [query.replace("@", phase) for query in QUERIES]
-        if has_level_2(connection):
-            lines.append(DECIMAL_SESSION.replace("@", phase))
+        lines += [query.replace("@", phase) for query in supported(connection, QUERIES_BY_LEVEL)]
         pinned, writing = (
             hashlib.sha1(script.replace("@", phase).encode()).hexdigest()
             for script in (PINNED_SCRIPT, WRITING_SCRIPT)

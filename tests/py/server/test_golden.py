@@ -2,6 +2,7 @@
 
 import json
 import tarfile
+from contextlib import ExitStack
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -22,9 +23,11 @@ from tests.campaigns.golden.contents import (
 )
 from tests.campaigns.harness.resp import Connection, pack
 from tests.py.support.clusters import PatientCluster
+from tests.py.support.machine import Machine
 
 RELEASES = sorted(path.name for path in GOLDEN.iterdir() if path.is_dir())
 DIRECTORIES = ("crashed", "restored")
+RELEASES_WITH_VOLUME = [name for name in RELEASES if name not in ("0.3.0", "0.4.0")]
 NEWEST_LEVEL = StateMachine().level
 
 
@@ -128,8 +131,21 @@ def test_node_serves_golden_data(golden: Golden, name: str) -> None:
         admin.take_backup(client, golden.files / "new.kvbackup")
 
 
+@pytest.mark.parametrize("version", RELEASES_WITH_VOLUME)
+def test_redis_server_recognizes_its_files_and_its_old_password(
+    tmp_path: Path, version: str
+) -> None:
+    unpack(GOLDEN / version, tmp_path)
+    with ExitStack() as cleanup:
+        machine = Machine(tmp_path, cleanup)
+        machine.start("--dir volume --appendonly yes --requirepass new")
+        assert machine.cli("-a new get k") == "v"
+        assert machine.cli("auth old").startswith("WRONGPASS")
+        assert not list(tmp_path.glob("volume/appendonlydir/*.rdb")), "Redis would load stale data"
+
+
 @pytest.mark.parametrize("name", [*DIRECTORIES, "plain.kvbackup", "archive"])
-@pytest.mark.parametrize(("version", "level"), [("0.3.0", 1), ("0.4.0", 2)])
+@pytest.mark.parametrize(("version", "level"), [("0.3.0", 1), ("0.4.0", 2), ("0.5.0", 3)])
 def test_release_reaches_the_newest_level(
     tmp_path: Path, version: str, level: int, name: str
 ) -> None:
