@@ -40,8 +40,8 @@ and perform no I/O. The nodes maintain checksums of the log and the state, and c
 ## Next steps
 
 - Reduce the checkpoint size of large sorted sets.
-- Compact the checkpoint file without stalling writes.
-- Extend the simulator to the client protocol and consumer groups.
+- Compact the checkpoint file without stalling writes, even on a nearly full disk.
+- Extend the linearizability checker to expiry, key ranges and scans.
 """
 
 
