@@ -33,6 +33,7 @@ nav:
       - Locks: guides/locks.md
       - Configuration and watches: guides/watches.md
       - When one cluster is not enough: guides/scaling.md
+      - A second site: guides/second-site.md
       - Python: guides/python.md
       - Testing with faults: guides/fault-testing.md
   - Runbooks:

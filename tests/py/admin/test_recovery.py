@@ -16,7 +16,7 @@ from kvcluster.admin.recovery import (
     newest_of,
     recover,
 )
-from tests.py.support.clusters import StartCluster
+from tests.py.support.clusters import ELECTION_TIMEOUT_MS, StartCluster
 from tests.py.support.processes import kvcluster
 
 
@@ -54,6 +54,32 @@ def test_recovery_from_single_survivor(start_cluster: StartCluster, tmp_path: Pa
     with start_cluster(directory=new, faults=False).client() as client:
         assert client.get("key-99") == b"99"
         assert client.execute_command("KV.ONCE", "a client", "1", "INCR", "once") == 1
+
+
+def test_lagging_survivor_serves_alone_and_grows(
+    start_cluster: StartCluster, tmp_path: Path
+) -> None:
+    """Covers the recovery in docs/guides/second-site.md."""
+    old = start_cluster(faults=False)
+    with old.client() as client:
+        client.rpush("writes", "replicated")
+        old.wait_for_convergence()
+        old.kill(3)
+        client.rpush("writes", "lost")
+    old.kill_all()
+
+    recover([inspect_directory(old.data_dir(3))], tmp_path / "new" / "node-1", node=1)
+    new = start_cluster(
+        nodes=1, directory=tmp_path / "new", faults=False, election_timeout_ms=ELECTION_TIMEOUT_MS
+    )
+    with new.client() as client:
+        client.rpush("writes", "alone")
+    for _ in range(2):
+        new.add_node()
+    new.wait_for_convergence()
+    new.kill(1)
+    with new.client() as client:
+        assert client.lrange("writes", 0, -1) == [b"replicated", b"alone"]
 
 
 def test_recovery_is_rejected_after_scale_down(start_cluster: StartCluster) -> None:
