@@ -15,6 +15,7 @@
 #include <utility>
 
 #include "base/check.hpp"
+#include "kv/state/events/notifications.hpp"
 #include "net/ip_address.hpp"
 #include "server/client_socket.hpp"
 #include "server/clock.hpp"
@@ -224,6 +225,9 @@ void Driver::announce() {
                            is_local ? "on this machine" : "that reaches this port"),
                {{"event", "no_password"}});
   }
+  // This is not an error, because version 0.4.0 started with such a setting.
+  if (const Status classes = kv::check_new_event_classes(options_.notify_keyspace_events); !classes)
+    log_->warn("--notify-keyspace-events: " + classes.error().context, {{"event", "no_keymiss"}});
 }
 
 void Driver::reload() {

@@ -248,7 +248,7 @@ Status check(const NodeOptions& options) {
         "--cluster-enabled requires --follower-mode proxy, because cluster clients keep sending "
         "commands to a former leader");
   }
-  if (const auto classes = kv::check_new_event_classes(options.notify_keyspace_events); !classes) {
+  if (const auto classes = kv::normalize_event_classes(options.notify_keyspace_events); !classes) {
     return invalid_option("--notify-keyspace-events: " + classes.error().context);
   }
   if (options.election_timeout.min > options.election_timeout.max ||

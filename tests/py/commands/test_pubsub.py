@@ -217,3 +217,10 @@ def test_failover_publishes_switch_master_on_all_survivors(
 def test_keymiss_events_are_refused(kv: Client) -> None:
     with pytest.raises(CommandError, match="keymiss events are not supported"):
         kv.config_set("notify-keyspace-events", "Em")
+
+
+def test_a_start_with_keymiss_events_only_warns(start_cluster: StartCluster) -> None:
+    cluster = start_cluster(nodes=1, options={"notify-keyspace-events": "KEAm"})
+    cluster.wait_for(
+        lambda: "keymiss events are not supported" in cluster.log(1).read_text(), what="the warning"
+    )
