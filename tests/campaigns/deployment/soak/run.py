@@ -25,8 +25,8 @@ SURVIVOR = 1
 # The buffers and the log must reach their limits in the first quarter. With the default sizes,
 # they would still be filling after an hour at this load. The short log also causes snapshots.
 _FLAGS = (f"--memory-bytes={32 << 20}", f"--retained-log-bytes={64 << 10}")
-# These ranges lie below and above the 5 s after which requests time out and the leader
-# returns the pops of a silent node.
+# These ranges lie below and above the 5 s after which the leader returns the pops of a silent
+# node. Most of the longer faults also exceed the request timeout of 10 s.
 _FAULT_SECONDS = ((0.5, 5.0), (5.0, 20.0))
 _IDLE_TIMEOUT_SECONDS = 120.0
 
