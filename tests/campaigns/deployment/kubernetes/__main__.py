@@ -96,7 +96,7 @@ def main() -> None:
         node.load_image(image, IMAGE)
         node.load_image(remote_image, f"{IMAGE}-remote")
         node.load_image(old_archive, OLD_IMAGE)
-        node.add_volumes(35)
+        node.add_volumes(36)
         node.add_claim("celery", install_python(cache / "celery", "celery[redis]>=5.7"))
         start_bucket(node, weed)
         try:

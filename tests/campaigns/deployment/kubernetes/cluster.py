@@ -15,6 +15,7 @@ from tests.campaigns.harness.commands import run
 CGROUPS = Path("/sys/fs/cgroup")
 NAMESPACES = ("--pid", "--mount", "--net", "--uts", "--cgroup")
 NODE_ADDRESS = "10.244.0.1"
+CLAIM = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
 
 
 class Kubernetes:
@@ -58,8 +59,7 @@ class Kubernetes:
     def add_claim(self, name: str, files: Path) -> None:
         """Creates a claim whose volume has a copy of the directory `files`."""
         self._add_volume(shutil.copytree(files, self.directory / name), storageClassName=name)
-        claim = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
-        self.create("PersistentVolumeClaim", name, claim | {"storageClassName": name})
+        self.create("PersistentVolumeClaim", name, CLAIM | {"storageClassName": name})
 
     def _add_volume(self, path: Path, **fields: str) -> None:
         linux = {"key": "kubernetes.io/os", "operator": "Exists"}

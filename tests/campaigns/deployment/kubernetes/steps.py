@@ -7,7 +7,7 @@ import pytest
 
 from tests.campaigns.deployment.artifacts import IMAGE
 from tests.campaigns.deployment.kubernetes import application, rendering
-from tests.campaigns.deployment.kubernetes.cluster import NODE_ADDRESS
+from tests.campaigns.deployment.kubernetes.cluster import CLAIM, NODE_ADDRESS
 from tests.campaigns.deployment.kubernetes.release import CHART, VALUES, Release, eventually
 from tests.campaigns.deployment.old_artifacts import NEW_LEVEL, OLD_LEVEL
 from tests.campaigns.harness import ROOT, VERSION, CommandError
@@ -19,6 +19,24 @@ ARCHIVE = "s3://bucket/production/kvcluster-archive"
 def _install_with_archiver(release: Release) -> None:
     digest = release.node.pin_image(f"{IMAGE}-remote")
     release.install(f"image.remoteDigest={digest}", f"-f={VALUES}")
+
+
+def _check_archive(release: Release, archive: str) -> None:
+    """Waits until the archive has all writes so far, and checks that it has no gap."""
+    written = datetime.now(UTC)
+
+    def archive_end() -> datetime:
+        return datetime.fromisoformat(release.list_archive(archive)[-1].split()[2])
+
+    eventually(lambda: archive_end() > written, "the archiver")
+    assert len(release.list_archive(archive)) == 1, "the previous steps left a gap"
+
+
+def _run_backup_job(release: Release) -> None:
+    job = f"{release.name}-first-backup"
+    release.node.shell(f"kubectl create job {job} --from cronjob/{release.name}-backup")
+    release.node.shell(f"kubectl wait job/{job} --for condition=Complete --timeout 5m")
+    release.node.shell(f"kubectl delete job {job}")
 
 
 def install(release: Release) -> None:
@@ -68,10 +86,16 @@ def upgrade_from_old_chart(release: Release) -> None:
     """Starts with the chart and the image of the last release, and changes only the version."""
     node = release.node
     old, new = (Release(node, "kvcluster-old", chart) for chart in (_old_chart(), CHART))
-    old.install("service.type=NodePort,global.defaultStorageClass=absent")
+    node.create("PersistentVolumeClaim", "old", CLAIM)
+    old.install(
+        "service.type=NodePort,global.defaultStorageClass=absent,settings.request-timeout-ms=5000,"
+        "archive.claim=old,archive.every=1s,backup.claim=old"
+    )
     old.wait_until_healthy(3)
     old.exec("kv_client put version old")
     assert old.exec("kvcluster upgrade status") == OLD_LEVEL
+    archive = f"/backup/{old.name}-archive"
+    eventually(lambda: old.list_archive(archive), "an archive")
     secrets_and_addresses = (
         f"kubectl get secret {old.name}-{{auth,tls,client-tls}} -o jsonpath={{..data}};"
         f"kubectl get service {old.name} -o jsonpath='{{..clusterIP}} {{..ports[?(@.port==9001)]}}'"
@@ -84,6 +108,8 @@ def upgrade_from_old_chart(release: Release) -> None:
         new.exec("kvcluster upgrade finish")
     assert new.exec("kvcluster upgrade status") == NEW_LEVEL
     assert node.shell(secrets_and_addresses) == before
+    _check_archive(new, archive)
+    _run_backup_job(new)
     assert new.exec("kv_client get version") == "old"
     new.uninstall()
 
@@ -98,7 +124,12 @@ def upgrade_grown_release(release: Release) -> None:
     new.upgrade(f"image.tag={VERSION}")
     new.wait_until_healthy(3)
     assert new.exec("kv_client get version") == "old"
-    new.uninstall()
+    new.exec("kv_client put version new")
+    release.node.shell(f"helm rollback {new.name} --wait")
+    old.wait_until_healthy(3)
+    assert old.exec("kvcluster upgrade status") == OLD_LEVEL
+    assert old.exec("kv_client get version") == "new"
+    old.uninstall()
 
 
 def import_from_redis(release: Release) -> None:
@@ -185,8 +216,7 @@ def reinstall(release: Release) -> None:
 
 def back_up(release: Release) -> None:
     node = release.node
-    claim = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
-    node.create("PersistentVolumeClaim", "backups", claim)
+    node.create("PersistentVolumeClaim", "backups", CLAIM)
     recipient = release.exec("kvcluster backup keygen /tmp/key | grep -o 'age1[a-z0-9]*' | tail -1")
     (node.directory / "identity").write_text(release.exec("cat /tmp/key"))
     node.shell("kubectl create secret generic backup-key --from-file identity")
@@ -197,8 +227,7 @@ def back_up(release: Release) -> None:
 
 def back_up_to_bucket(release: Release) -> None:
     release.upgrade("backup.claim=,backup.url=s3://bucket/production,backup.envSecret=bucket")
-    release.node.shell("kubectl create job first-backup --from cronjob/kvcluster-backup")
-    release.node.shell("kubectl wait job/first-backup --for condition=Complete --timeout 5m")
+    _run_backup_job(release)
     assert ".kvbackup" in release.list_archive(f"s3://bucket/production/{release.name}")[0]
 
 
@@ -210,13 +239,7 @@ def restore_to_point_in_time(release: Release) -> None:
     time = datetime.now(UTC)
     release.exec("kv_client put mistake after")
     release.exec("kv_client put later yes")
-    written = datetime.now(UTC)
-
-    def archive_end() -> datetime:
-        return datetime.fromisoformat(release.list_archive(ARCHIVE)[-1].split()[2])
-
-    eventually(lambda: archive_end() > written, "the archiver")
-    assert len(release.list_archive(ARCHIVE)) == 1, "the previous steps left a gap"
+    _check_archive(release, ARCHIVE)
     release.exec("kvcluster status --check")
 
     values = (
