@@ -145,7 +145,10 @@ def upgrade(site: Site, artifacts: Path) -> None:
     install_wheel(site, artifacts)
     site.shell("kvcluster status --wait 2m")
     for host in HOSTS:
-        site.shell("! kvcluster upgrade finish")
+        if host == HOSTS[0]:
+            assert "no member supports a higher one" in site.shell("kvcluster upgrade finish")
+        else:
+            site.shell("! kvcluster upgrade finish")
         copy_tarball(site, artifacts, host)
         site.docker("stop", host)
         site.start(host)
