@@ -8,6 +8,7 @@ from functools import partial
 from pathlib import Path
 
 from kvcluster.text.tables import table
+from tests.campaigns.compatibility.agent_frameworks import FRAMEWORKS, run_framework
 from tests.campaigns.compatibility.checks import CheckFactory, run_checks
 from tests.campaigns.compatibility.client_differences import NOTE, REASONS
 from tests.campaigns.compatibility.cluster_clients import CLUSTER_CLIENTS, run_cluster_client
@@ -41,6 +42,7 @@ _OWN_SUITES = {
     "sentinel": ("Sentinel clients that read from replicas", list(SENTINEL_CLIENTS)),
     "cluster": ("Redis Cluster clients", list(CLUSTER_CLIENTS)),
     "juicefs": (JUICEFS_TITLE, list(JUICEFS_MODES)),
+    "agents": ("Agent frameworks while leaders are killed", list(FRAMEWORKS)),
     "migration": ("Migration from Redis and back", list(SOURCES)),
 }
 
@@ -84,7 +86,7 @@ def _parse_arguments() -> argparse.Namespace:
         parser.error(f"--scale, --part and --on-redis need --only {'|'.join(_OWN_SUITES)}")
     if arguments.part and arguments.part not in (parts := _OWN_SUITES[arguments.only][1]):
         parser.error(f"--part must be one of {', '.join(parts)}")
-    if arguments.on_redis and arguments.only in ("cluster", "juicefs", "migration", "sentinel"):
+    if arguments.on_redis and arguments.only not in ("comparison", "size", "libraries", "haproxy"):
         parser.error(f"--on-redis does not apply to the {arguments.only} suite")
     return arguments
 
@@ -98,6 +100,8 @@ def _run_own_part(name: str, part: str, arguments: argparse.Namespace) -> PartRe
         return run_cluster_client(part, _WORK_DIR, _log)
     if name == "juicefs":
         return run_juicefs(part, _WORK_DIR, arguments.scale, _log)
+    if name == "agents":
+        return run_framework(part, _WORK_DIR, _log)
     if name == "migration":
         program = fetch_conda_program(_WORK_DIR, package) if (package := SOURCES[part]) else None
         return run_migration(part, program, arguments.scale, _log)

@@ -86,11 +86,13 @@ def wait_until_ready(server: Process, port: int) -> None:
 
 
 @contextmanager
-def local_cluster(options: dict[str, str | int] | None = None) -> Iterator[LocalCluster]:
+def local_cluster(
+    options: dict[str, str | int] | None = None, *, faults: bool = False
+) -> Iterator[LocalCluster]:
     """Runs three nodes with default settings, apart from `options`."""
     with (
         _scratch() as directory,
-        LocalCluster(directory=directory, faults=False, options=options) as cluster,
+        LocalCluster(directory=directory, faults=faults, options=options) as cluster,
     ):
         yield cluster
 

@@ -34,6 +34,12 @@ def test_examples_print_documented_output(
     assert output == "".join(blocks(page, "text"))
 
 
+def test_module_command_prints_documented_error(sandbox: Sandbox, cluster: LocalCluster) -> None:
+    [example] = blocks("connecting.md", "console")
+    command, error = example.replace("$ redis-cli", "redis-cli --no-raw").splitlines()
+    assert sandbox.run(with_ports(command, cluster)).splitlines()[0] == error
+
+
 def test_job_queue_walkthrough_finishes_all_jobs(sandbox: Sandbox) -> None:
     script = "".join(blocks("job-queues.md", "bash"))
     # Uses the installed RQ, free ports and shorter jobs. Kills the leader once the worker is busy.
