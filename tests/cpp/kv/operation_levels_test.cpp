@@ -54,7 +54,9 @@ int declared_level(unsigned code, unsigned flags) {
   if (spec == nullptr || (spec->allowed_flags & flags) != flags) return 0;
   Request request{.operation = spec->code, .flags = static_cast<std::uint8_t>(flags)};
   request.args.resize(spec->args.min);
-  return info_of(request).level;
+  // info_of() requires a valid request, and empty arguments are not valid for every operation.
+  if (spec->validate == nullptr) return info_of(request).level;
+  return spec->level == nullptr ? kFirstLevel : spec->level(request);
 }
 
 TEST(OperationLevels, EveryOperationAndOptionKeepsItsLevel) {
