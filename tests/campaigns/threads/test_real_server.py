@@ -17,7 +17,7 @@ from tests.campaigns.harness.processes import in_background
 from tests.py.support.clusters import PatientCluster, background_writes
 from tests.py.support.cold_data import SLOW_SCRUB, restart_with_cold_data
 
-# Most values have a page of their own. Every hundredth needs several page requests.
+# Most values fill one page. One value in a hundred needs several page requests.
 VALUES = {f"key:{i}": b"%04d" % i * (1000 if i % 100 else 100_000) for i in range(3000)}
 THREADS = {"wal-writer", "checkpointer", "export", "page-requests"}
 # These sizes make a stopped node fall behind the log, so that it needs a snapshot.
