@@ -27,6 +27,11 @@ void Transaction::queue_local(kv::Reply reply) {
   local_replies_.emplace_back(size(), std::move(reply));
 }
 
+Duration Transaction::add_local_time(Duration elapsed) {
+  local_time_ += elapsed;
+  return failed_ ? Duration{} : local_time_;
+}
+
 void Transaction::track_at_exec(BytesView key) {
   if (failed_) return;
   bytes_ += sizeof(Bytes) + key.size();

@@ -17,6 +17,7 @@
 #include <vector>
 
 #include "base/bytes.hpp"
+#include "base/time.hpp"
 #include "kv/codec/request.hpp"
 #include "kv/reply.hpp"
 
@@ -46,6 +47,9 @@ class Transaction {
 
   void queue(Bytes encoded);
   void queue_local(kv::Reply reply);
+  // Local commands run when they are queued. Adds the execution time of one, and returns the total,
+  // which is zero once the transaction has failed.
+  [[nodiscard]] Duration add_local_time(Duration elapsed);
   // Marks the last queued command as a PUBLISH.
   void add_receiver_count(ReceiverCount count);
   [[nodiscard]] std::vector<ReceiverCount> take_receiver_counts() {
@@ -96,6 +100,7 @@ class Transaction {
   std::size_t bytes_ = 0;
   std::vector<Bytes> encoded_;
   LocalReplies local_replies_;
+  Duration local_time_{};
   std::vector<ReceiverCount> receiver_counts_;
   std::size_t receiver_count_bytes_ = 0;
   std::vector<kv::Watched> watched_;

@@ -25,8 +25,12 @@ void Meter::check_time() {
   const Instant now = progress_->report_progress();
   if (request_.limits == nullptr) return;
   if (!request_.started) request_.started = now;
+  check_elapsed(now - *request_.started);
+}
+
+void Meter::check_elapsed(Duration elapsed) const {
   const auto limit = request_.limits->max_execution_time;
-  if (now - *request_.started > limit) {
+  if (elapsed > limit) {
     throw_limit(LimitKind::kExecutionTime, "the execution time", "max-execution-time-ms",
                 limit / std::chrono::milliseconds(1));
   }

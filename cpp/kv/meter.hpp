@@ -114,6 +114,8 @@ class Meter {
   // Throws LimitExceeded if `bytes` of log data exceed max_request_bytes. Requires: a Scope is
   // open.
   void check_logged_size(std::size_t bytes) const;
+  // Throws LimitExceeded if `elapsed` is above the time limit. Requires: a Scope is open.
+  void check_elapsed(Duration elapsed) const;
 
  private:
   static constexpr std::size_t kBytesPerTick = 128;

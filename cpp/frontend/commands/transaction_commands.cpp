@@ -5,6 +5,7 @@
 #include "base/mutant.hpp"
 #include "frontend/commands/data_commands.hpp"
 #include "frontend/commands/handlers.hpp"
+#include "frontend/local_limits.hpp"
 #include "frontend/presence/peer_queries.hpp"
 #include "frontend/routing.hpp"
 #include "frontend/watch/tracking.hpp"
@@ -214,6 +215,7 @@ void queue_local_command(const CommandCall& call, const LocalCommand& command, P
   if (command.in_transaction == InTransaction::kForbid) {
     return reject(call, forbidden_in_transaction(command.name));
   }
+  const Instant begin = call.view.now();
   HandlerResult result = command.invoke(call, parts);
   if (auto* const query = std::get_if<PeerQuery>(&result))
     return queue_peer_query(call, std::move(*query), presence);
@@ -221,6 +223,10 @@ void queue_local_command(const CommandCall& call, const LocalCommand& command, P
   if (reply == nullptr)
     return reject(call, forbidden_in_transaction(full_name(command, call.args[1])));
   if (reply->is_error()) return reject(call, *reply);
+  // EXEC sends all these replies in one step, so the time limit applies to the commands together.
+  const Duration total = call.client.transaction.add_local_time(call.view.now() - begin);
+  const Status status = run_limited(call.view, [&](auto& meter) { meter.check_elapsed(total); });
+  if (!status) return reject(call, kv::Reply::error(status.error()));
   queue_reply(call, std::move(*reply));
 }
 

@@ -326,6 +326,20 @@ TEST_F(TransactionTest, ExceedingRequestLimitAborts) {
   }
 }
 
+TEST_F(TransactionTest, LocalCommandsShareTimeLimit) {
+  view.node_options.limits.max_execution_time = std::chrono::milliseconds(1);
+  view.clock_step = std::chrono::microseconds(100);
+  for (int transaction = 0; transaction < 2; ++transaction) {
+    call({"MULTI"});
+    EXPECT_EQ(call({"SET", "a", "v"}), "+QUEUED\r\n");
+    for (int i = 0; i < 10; ++i) EXPECT_EQ(call({"COMMAND", "COUNT"}), "+QUEUED\r\n");
+    EXPECT_TRUE(call({"COMMAND", "COUNT"}).contains("max-execution-time-ms (1)"));
+    EXPECT_EQ(call({"COMMAND", "COUNT"}), "+QUEUED\r\n");
+    EXPECT_TRUE(call({"EXEC"}).starts_with("-EXECABORT "));
+    EXPECT_TRUE(requests().empty());
+  }
+}
+
 TEST_F(TransactionTest, WatchedKeysCountTowardRequestLimit) {
   view.node_options.limits.max_request_bytes = 2000;
   send({"WATCH", Bytes(500, 'k')});
