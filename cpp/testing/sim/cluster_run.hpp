@@ -9,10 +9,9 @@ namespace kvcluster::sim {
 
 template <typename Done>
 bool Cluster::run_until(Instant end, Done&& done) {
-  constexpr Instant kStartTime{std::chrono::seconds(1)};
   while (!scheduler_.empty() && scheduler_.next_at() < end) {
     const Event event = scheduler_.pop();
-    invariants_.set_time(scheduler_.now() - kStartTime);
+    invariants_.set_time(scheduler_.now() - kOrigin);
     dispatch(event);
     watch_elections();
     maybe_resume_leader();
@@ -20,7 +19,7 @@ bool Cluster::run_until(Instant end, Done&& done) {
     if (done()) return true;
   }
   scheduler_.advance_to(end);
-  invariants_.set_time(scheduler_.now() - kStartTime);
+  invariants_.set_time(scheduler_.now() - kOrigin);
   return done();
 }
 

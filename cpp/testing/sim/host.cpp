@@ -287,7 +287,9 @@ void Host::crash(CrashKind kind, std::uint64_t surviving_operations) {
 
 void Host::iterate() {
   if (!running_ || paused_) return;
-  world_.invariants.time_check().on_iteration_begin(id_, world_.scheduler.now() - kOrigin);
+  const Duration elapsed = world_.scheduler.now() - kOrigin;
+  world_.invariants.set_time(elapsed);
+  world_.invariants.time_check().on_iteration_begin(id_, elapsed);
   node_->guard([this] {
     for (auto& [to, message] : frontend_->poll()) std::ignore = send(to, std::move(message));
     node_->iterate();
