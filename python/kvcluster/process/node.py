@@ -193,5 +193,5 @@ def connected_node(
 ) -> int | None:
     """Returns the ID of the node that owns the IPv4 socket with these addresses, if any."""
     inode = socket_inode(local, remote)
-    owners = (node for node, each in list(processes.items()) if has_socket(each.pid, inode))
+    owners = (node for node, each in processes.items() if has_socket(each.pid, inode))
     return next(owners, None) if inode else None

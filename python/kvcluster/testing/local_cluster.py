@@ -8,9 +8,9 @@ import secrets
 import shutil
 import signal
 import tempfile
+import threading
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
-from functools import partial
 from pathlib import Path
 from types import MappingProxyType
 from typing import Literal
@@ -106,6 +106,7 @@ class LocalCluster(ClusterFaults):
         self._peer_ports: dict[int, ReservedPort] = {}  # Behind the link proxy.
         self._peer_addresses: dict[int, Address] = {}
         self._guard: Guard | None = None
+        self._launch_lock = threading.Lock()
         self._started = False
         self._owner_pid = os.getpid()
 
@@ -331,7 +332,7 @@ class LocalCluster(ClusterFaults):
             self._links = NamespaceNetwork(self.ids, self._guard)
             self._make_secrets()
         elif self._faults:
-            self._links = LinkProxy(partial(connected_node, self._processes), seed=self._seed)
+            self._links = LinkProxy(self._connected_node, seed=self._seed)
         self._reserve_ports(self.ids)
         if self.tls:
             self._prepare_tls()
@@ -421,16 +422,22 @@ class LocalCluster(ClusterFaults):
 
     def _launch(self, node: int) -> None:
         disk = self._disks.get(node)
-        process = NodeProcess(
-            self._specs[node],
-            detached=self._detached,
-            environment=disk.environment if disk is not None else None,
-        )
+        with self._launch_lock:
+            process = self._processes[node] = NodeProcess(
+                self._specs[node],
+                detached=self._detached,
+                environment=disk.environment if disk is not None else None,
+            )
         if disk is None or not disk.failure_pending:
             self._expected_exits.discard(node)
-        self._processes[node] = process
         if self._guard is not None:
             self._guard.watch(process.pid)
+
+    def _connected_node(self, local: Address, remote: Address) -> int | None:
+        # A new node can connect before its process ID is recorded.
+        with self._launch_lock:
+            processes = dict(self._processes)
+        return connected_node(processes, local, remote)
 
     def _after_exit(self, node: int) -> None:
         if self._guard is not None:

@@ -2,16 +2,19 @@
 
 import os
 import socket
+import time
+from typing import Any
 
 import pytest
 
 from kvcluster import Client, LocalCluster
 from kvcluster.client.directory import Address
 from kvcluster.client.retry import NO_REPLY
+from kvcluster.process.node import NodeProcess
 from kvcluster.process.sockets import has_socket, socket_inode
 from kvcluster.testing.link_faults import NO_FAULTS, Channel, LinkQuality
 from kvcluster.testing.link_proxy import LinkProxy
-from tests.py.support.clusters import StartCluster
+from tests.py.support.clusters import StartCluster, follower_of
 from tests.py.support.processes import forked_child
 from tests.py.support.timing import BEYOND_ELECTION_MS, SHORT_ELECTION_MS
 
@@ -156,6 +159,22 @@ def test_cut_link_keeps_only_newest_connection() -> None:
                 accepted.settimeout(10.0)
                 assert accepted.recv(100) == b"hello"
         proxy.close()
+
+
+def test_connection_made_during_a_slow_launch_is_attributed(
+    cluster: LocalCluster, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def launch_slowly(*args: Any, **options: Any) -> NodeProcess:
+        process = NodeProcess(*args, **options)
+        time.sleep(0.5)  # The node connects to its peers in this time.
+        return process
+
+    leader, node = cluster.wait_for_leader(), follower_of(cluster)
+    cluster.kill(node)
+    monkeypatch.setattr("kvcluster.testing.local_cluster.NodeProcess", launch_slowly)
+    cluster.restart(node)
+    restarted = time.monotonic()
+    cluster.wait_for(lambda: cluster.arrivals(node, leader)[-1] > restarted, what="an arrival")
 
 
 def write_keys(client: Client, prefix: str, count: int = 50) -> None:
