@@ -10,8 +10,10 @@ import pytest
 from kvcluster import Client, LocalCluster
 from kvcluster.client.directory import Address
 from kvcluster.client.retry import NO_REPLY
+from kvcluster.errors import KvError
 from kvcluster.process.node import NodeProcess
 from kvcluster.process.sockets import has_socket, socket_inode
+from kvcluster.testing.cluster_view import wait_until
 from kvcluster.testing.link_faults import NO_FAULTS, Channel, LinkQuality
 from kvcluster.testing.link_proxy import LinkProxy
 from tests.py.support.clusters import StartCluster, follower_of
@@ -164,17 +166,25 @@ def test_cut_link_keeps_only_newest_connection() -> None:
 def test_connection_made_during_a_slow_launch_is_attributed(
     cluster: LocalCluster, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    def has_found_leader_or_timed_out() -> bool:
+        try:
+            status = cluster.status(node)
+        except KvError:  # The node does not listen yet.
+            return False
+        return bool(status.leader) or "candidate" in status.role
+
     def launch_slowly(*args: Any, **options: Any) -> NodeProcess:
         process = NodeProcess(*args, **options)
-        time.sleep(0.5)  # The node connects to its peers in this time.
+        wait_until(has_found_leader_or_timed_out, what="the first connection attempts")
+        launched.append(time.monotonic())
         return process
 
+    launched: list[float] = []
     leader, node = cluster.wait_for_leader(), follower_of(cluster)
     cluster.kill(node)
     monkeypatch.setattr("kvcluster.testing.local_cluster.NodeProcess", launch_slowly)
     cluster.restart(node)
-    restarted = time.monotonic()
-    cluster.wait_for(lambda: cluster.arrivals(node, leader)[-1] > restarted, what="an arrival")
+    cluster.wait_for(lambda: cluster.arrivals(node, leader)[-1] > launched[0], what="an arrival")
 
 
 def write_keys(client: Client, prefix: str, count: int = 50) -> None:
