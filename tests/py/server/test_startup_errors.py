@@ -13,7 +13,7 @@ from kvcluster.native.binaries import find_binary
 from kvcluster.process.ports import ReservedPort
 from tests.campaigns.harness.commands import capture
 from tests.campaigns.harness.processes import killed_on_exit
-from tests.py.support.clusters import StartCluster
+from tests.py.support.clusters import StartCluster, phase
 
 EXIT_USAGE = 2
 EXIT_STORAGE = 3
@@ -178,15 +178,16 @@ def test_wiped_node_is_rejected_if_replacement_is_disabled(
         cluster.restart(wiped)
         cluster.wait_for(
             lambda: any(
-                event.name == "peer_refused" and event.node == wiped for event in cluster.timeline()
+                (event.name, event.node) == ("peer_refused", wiped)
+                and "different data directory" in event.message
+                for event in cluster.timeline()
             ),
             what="rejection of the wiped node",
         )
         client.put("k", "w")
         assert client.get("k") == b"w"
-    assert cluster.statuses()[wiped].phase == "bootstrapping"
-    refusals = [event.message for event in cluster.timeline() if event.name == "peer_refused"]
-    assert any("different data directory" in message for message in refusals), refusals
+    reported = cluster.wait_for(lambda: phase(cluster, wiped), what="the wiped node's status")
+    assert reported == "bootstrapping"
 
 
 def test_mid_log_corruption_fails_without_truncation(
