@@ -24,8 +24,7 @@ def warnings(survey: Survey) -> list[dict[str, str]]:
         {"name": name, "severity": "critical" if name == "node_not_ready" else "warning"}
         | {field: text(value) for field, value in mapping(warning).items()}
         for node in survey.nodes
-        if node.status
-        for name, warning in mapping(node.status.fields["warnings"]).items()
+        for name, warning in _node_warnings(node, survey).items()
     ]
     reported += [
         {
@@ -41,6 +40,14 @@ def warnings(survey: Survey) -> list[dict[str, str]]:
     for warning in sorted(reported, key=lambda warning: warning["severity"] != "critical"):
         distinct.setdefault(warning["problem"], warning)
     return list(distinct.values())
+
+
+def _node_warnings(node: NodeReport, survey: Survey) -> dict[str, Any]:
+    found = dict(mapping(node.status.fields["warnings"])) if node.status else {}
+    # An isolated node reports the majority as down, which would suggest a needless recovery.
+    if survey.leader is not None and "node_not_ready" in found:
+        found.pop("member_down", None)
+    return found
 
 
 def is_healthy(survey: Survey) -> bool:

@@ -16,7 +16,7 @@ from playwright.sync_api import Browser, expect
 from kvcluster import admin
 from kvcluster.certificates import Authority
 from kvcluster.testing import LocalCluster
-from tests.py.support.clusters import PatientCluster, StartCluster
+from tests.py.support.clusters import PatientCluster, StartCluster, follower_of
 from tests.py.support.processes import kvcluster
 
 HOUR = 3600
@@ -245,6 +245,22 @@ def test_hung_member_is_a_warning_on_every_node(cluster: LocalCluster) -> None:
         )
     finally:
         cluster.resume(hung)
+
+
+def test_isolated_member_does_not_report_the_majority_as_down(start_cluster: StartCluster) -> None:
+    cluster = start_cluster(options={"http-port": 0})
+    isolated = follower_of(cluster)
+    cluster.partition(set(cluster.ids) - {isolated})
+    cluster.wait_for(
+        lambda: "are down" in fetch(cluster, "status", isolated), what="the isolated node's warning"
+    )
+
+    def report() -> str | None:
+        output = status(cluster).stdout
+        expected = (f"Node {isolated} is down", f"Node {isolated} does not serve clients")
+        return output if all(problem in output for problem in expected) else None
+
+    assert "are down" not in cluster.wait_for(report, what="the warnings about the isolated node")
 
 
 def test_status_reaches_a_secured_node_without_a_quorum(
