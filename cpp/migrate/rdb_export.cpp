@@ -55,25 +55,25 @@ bool has_live_field_ttls(const kv::rdb::KeyspaceView& view) {
 }
 
 // The pages of a collection are found by lookups, which the read-ahead of a scan does not cover.
-class CollectionPrefetcher {
+class CollectionReadAhead {
  public:
-  CollectionPrefetcher(const kv::Keyspace& keyspace, const ExportOptions& options)
+  CollectionReadAhead(const kv::Keyspace& keyspace, const ExportOptions& options)
       : keyspace_(keyspace), options_(options) {}
 
   // Must be called for each key of a scan.
   void advance(kv::Partition partition, const kv::ScannedKey& current) {
     if (keys_ahead_ > 0) --keys_ahead_;
     const kv::RootPages own = kv::root_pages_of(current.record);
-    if (own.empty() || !options_.prefetch_pages) return;
+    if (own.empty() || !options_.read_ahead_pages) return;
     if (keys_ahead_ == 0) {
       std::vector<std::uint64_t> roots;
       keyspace_.scan(partition, current.position, [&](const kv::ScannedKey& next) {
         for (const std::uint64_t root : kv::root_pages_of(next.record)) roots.push_back(root);
         return ++keys_ahead_ < kBatchSize;
       });
-      is_complete_ = prefetch_trees(std::move(roots));
+      is_complete_ = read_ahead_trees(std::move(roots));
     }
-    if (!is_complete_) prefetch_trees({own.begin(), own.end()});
+    if (!is_complete_) read_ahead_trees({own.begin(), own.end()});
   }
 
  private:
@@ -81,14 +81,14 @@ class CollectionPrefetcher {
   static constexpr std::size_t kMaxBytes = 8U << 20U;  // must stay in a small page cache
 
   // Reads the trees breadth-first. Returns false if they are too large.
-  bool prefetch_trees(std::vector<std::uint64_t> pages) {
+  bool read_ahead_trees(std::vector<std::uint64_t> pages) {
     for (std::size_t next = 0, end = 0, bytes = 0; next < pages.size(); ++next) {
       if (bytes >= kMaxBytes) return false;
       if (next == end) {
         std::vector<Bytes> keys;
         while (end < std::min(pages.size(), next + kBatchSize))
           keys.push_back(kv::big_endian_bytes(pages[end++]));
-        options_.prefetch_pages(std::vector<BytesView>(keys.begin(), keys.end()));
+        options_.read_ahead_pages(std::vector<BytesView>(keys.begin(), keys.end()));
       }
       const kv::Page page = keyspace_.pages().get(pages[next]);
       bytes += page.bytes().size();
@@ -112,7 +112,7 @@ class Exporter final : private kv::rdb::Output {
         new_listpacks_(options.new_listpacks),
         field_ttls_(!options.drop_field_ttls && has_live_field_ttls(view_)),
         sink_(sink),
-        prefetcher_(keyspace, options) {}
+        read_ahead_(keyspace, options) {}
 
   ExportSummary run() && {
     raw(fmt::format("REDIS{:04}",
@@ -170,7 +170,7 @@ class Exporter final : private kv::rdb::Output {
     length(databases.keys[database]);
     length(databases.expiring[database].count);
     view_.keyspace.scan(databases.partitions[database], {}, [&](const kv::ScannedKey& scanned) {
-      prefetcher_.advance(databases.partitions[database], scanned);
+      read_ahead_.advance(databases.partitions[database], scanned);
       if (!scanned.record.is_expired(view_.now)) {
         write_key(scanned.key, scanned.record);
         count_field_ttls(database, scanned);
@@ -236,7 +236,7 @@ class Exporter final : private kv::rdb::Output {
   bool new_listpacks_;
   bool field_ttls_;
   ExportSink sink_;
-  CollectionPrefetcher prefetcher_;
+  CollectionReadAhead read_ahead_;
   BytesView key_;  // valid during write_key()
   Bytes chunk_;
   std::uint64_t crc_ = 0;  // of the bytes before chunk_

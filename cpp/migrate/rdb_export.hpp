@@ -24,7 +24,7 @@ struct ExportOptions {
   bool new_listpacks = false;    // see kv::rdb::ListpackWriter
   bool drop_field_ttls = false;  // makes the fields permanent, so that version 10 suffices
   // If set, receives keys of kv::Space::kPage before they are read.
-  std::function<void(std::span<const BytesView>)> prefetch_pages = nullptr;
+  std::function<void(std::span<const BytesView>)> read_ahead_pages = nullptr;
 };
 
 struct ExportSummary {

@@ -3,6 +3,6 @@ kv_layer(replica
           writes/evictor.cpp writes/forwarder.cpp genesis.cpp health.cpp log_frames.cpp outbox.cpp
           writes/pending_writes.cpp writes/proposer.cpp clock/purge_schedule.cpp replica.cpp
           read_index.cpp request_batch.cpp writes/responder.cpp divergence_check.cpp writes/router.cpp sequencer.cpp
-          clock/timekeeper.cpp prefetcher.cpp
+          clock/timekeeper.cpp rehearser.cpp
   DEPENDS base raft kv script
   PRIVATE_DEPENDS fmt::fmt absl::flat_hash_map absl::node_hash_map)

@@ -49,7 +49,7 @@ void Applier::apply_batch(std::size_t max_entries) {
       context_.stopwatch.reset();
     }
     const raft::Entry& entry = batch[i];
-    const bool may_be_cold = context_.prefetcher.is_active() && entry.index > ready_through_;
+    const bool may_be_cold = context_.rehearser.is_active() && entry.index > ready_through_;
     if ((may_be_cold || !group_.waits.empty()) && !request_records()) break;
     if (entry.index <= state.applied()) continue;  // a snapshot covered it
     const bool begins_term = entry.term > state.applied_term();
@@ -89,10 +89,10 @@ void Applier::start_group() {
 
 bool Applier::request_records() {
   if (group_.waits.empty()) start_group();
-  context_.prefetcher.renew_budget();
+  context_.rehearser.renew_budget();
   Instant retry_at = Instant::max();
   const auto poll = [&](ColdWait& wait, const auto& rehearse) {
-    if (!context_.prefetcher.is_ready(wait, rehearse)) retry_at = std::min(retry_at, wait.retry_at);
+    if (!context_.rehearser.is_ready(wait, rehearse)) retry_at = std::min(retry_at, wait.retry_at);
   };
   const auto entries = std::span(queue_).subspan(next_, group_.waits.size());
   for (std::size_t i = 0; i < entries.size(); ++i)

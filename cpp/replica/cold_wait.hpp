@@ -1,4 +1,4 @@
-// The state and the statistics of waits for records that are not in memory (prefetcher.hpp).
+// The state and the statistics of waits for records that are not in memory (rehearser.hpp).
 #pragma once
 
 #include <cstdint>

@@ -6,7 +6,7 @@
 #include <chrono>
 
 #include "replica/outbox.hpp"
-#include "replica/prefetcher.hpp"
+#include "replica/rehearser.hpp"
 #include "replica/replica.hpp"
 #include "replica/stopwatch.hpp"
 
@@ -70,7 +70,7 @@ struct Context {
   Outbox& outbox;
   Timeouts& timeouts;
   Stopwatch& stopwatch;
-  Prefetcher& prefetcher;
+  Rehearser& rehearser;
 
   [[nodiscard]] bool is_leader() const { return core.role() == raft::Role::kLeader; }
   [[nodiscard]] Instant request_deadline() const { return now + options.request_timeout; }

@@ -202,8 +202,8 @@ struct Replica::Impl {
   Outbox outbox{sequencer, state};  // only stores the references
   Timeouts timeouts{options, now};
   Stopwatch stopwatch{options.clock};
-  Prefetcher prefetcher{options, now, state};
-  Context context{options, now, core, state, outbox, timeouts, stopwatch, prefetcher};
+  Rehearser rehearser{options, now, state};
+  Context context{options, now, core, state, outbox, timeouts, stopwatch, rehearser};
 
   script::LuaEngine scripts{options.script_cache_bytes, options.subscribers,
                             std::bind_front(&Timekeeper::script_time_us, &timekeeper)};
@@ -267,7 +267,7 @@ void Replica::submit(Instant now, RequestBatch& batch) {
 Output Replica::end_iteration(Instant now, WallMillis wall) {
   Impl& self = impl_->at(now);
   self.timekeeper.set_wall(wall);
-  self.prefetcher.begin_iteration();
+  self.rehearser.begin_iteration();
   const bool tick_due = self.core.next_deadline() <= now;
   if (tick_due) {
     self.step(raft::Tick{});
@@ -292,7 +292,7 @@ Output Replica::end_iteration(Instant now, WallMillis wall) {
       std::min({self.core.next_deadline(), self.router.next_deadline(),
                 self.proposer.next_deadline(), self.sequencer.next_deadline(),
                 self.read_index.next_deadline(), self.responder.next_deadline(is_applying),
-                self.timekeeper.next_purge(), self.prefetcher.next_deadline()});
+                self.timekeeper.next_purge(), self.rehearser.next_deadline()});
   return out;
 }
 
@@ -462,7 +462,7 @@ const kv::StateMachine& Replica::state() const { return impl_->state; }
 StateHashStatus Replica::state_hash_status() const { return impl_->hash_check.status(); }
 bool Replica::is_leader() const { return impl_->core.ready(); }
 
-const ColdReads& Replica::cold_reads() const { return impl_->prefetcher.counters(); }
+const ColdReads& Replica::cold_reads() const { return impl_->rehearser.counters(); }
 std::size_t Replica::script_bytes() const { return impl_->scripts.heap_bytes(); }
 
 bool Replica::is_lagging() const {

@@ -232,11 +232,11 @@ bool Sequencer::can_run_first_read(const Connection& connection) const {
 }
 
 bool Sequencer::request_records(Connection& connection, std::uint64_t before) const {
-  if (!context_.prefetcher.is_active()) return true;
+  if (!context_.rehearser.is_active()) return true;
   std::size_t lookahead = 0;  // counts from the first read that waits
   for (Read& read : connection.reads) {
-    if (lookahead == 0 ? read.origin.sequence >= before : lookahead > Prefetcher::kLookahead) break;
-    if (!context_.prefetcher.is_request_ready(read.cold_wait, read.request.view(), read.origin) ||
+    if (lookahead == 0 ? read.origin.sequence >= before : lookahead > Rehearser::kLookahead) break;
+    if (!context_.rehearser.is_request_ready(read.cold_wait, read.request.view(), read.origin) ||
         lookahead > 0)
       ++lookahead;
   }
@@ -302,7 +302,7 @@ bool Sequencer::run_reads(std::uint64_t id, Connection& connection, std::uint64_
   };
 
   if (!can_run() || context_.options.has_unread_replies(id)) return true;
-  if (context_.prefetcher.is_active() && reads.size() > 1 &&
+  if (context_.rehearser.is_active() && reads.size() > 1 &&
       context_.state.work() - work_before >= kMaxColdPipelineWork)
     return false;
   context_.stopwatch.reset();

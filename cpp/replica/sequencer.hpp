@@ -11,7 +11,7 @@
 // the log has caught up with the leader's clock. A read just before a write cannot wait. It uses
 // the timestamp of that write, which is committed and was taken after the read had arrived.
 //
-// A read of a cold record also keeps its place (prefetcher.hpp), and holds the later writes back.
+// A read of a cold record also keeps its place (rehearser.hpp), and holds the later writes back.
 //
 // Reads pause while their client has unread replies. A read cannot pause once a later write has
 // started, and a write's reply cannot wait at all. A *window* limits the number of such requests

@@ -77,8 +77,8 @@ std::vector<raft::Propose::Item> Evictor::due_evictions(std::uint64_t needed) {
       kv::EvictionSampler sampler = sampler_;
       rehearsal.run([&](const kv::Keyspace& copy) { sample(sampler, copy); });
     };
-    context_.prefetcher.renew_budget();
-    if (!context_.prefetcher.is_ready(wait, rehearse)) {
+    context_.rehearser.renew_budget();
+    if (!context_.rehearser.is_ready(wait, rehearse)) {
       sample_wait_ = wait;
       return {};
     }

@@ -54,7 +54,7 @@ std::vector<QueuedWrite> Router::route(Forwarder::Connections blocked) {
   if (context_.is_leader()) {
     std::vector<QueuedWrite> requests = take_routable(std::move(blocked));
     defer_excess(requests);
-    if (context_.prefetcher.is_active()) defer_cold(requests);
+    if (context_.rehearser.is_active()) defer_cold(requests);
     return requests;
   }
   if (leader().node == kNoNode || context_.now < backoff_until_) {
@@ -119,15 +119,15 @@ void Router::defer_excess(std::vector<QueuedWrite>& requests) {
 
 // In the log, a write that waits for the disk would delay all later writes and reads.
 void Router::defer_cold(std::vector<QueuedWrite>& requests) {
-  Prefetcher& prefetcher = context_.prefetcher;
-  prefetcher.renew_budget();
+  Rehearser& rehearser = context_.rehearser;
+  rehearser.renew_budget();
   std::set<Origin::ConnectionKey> blocked;
   std::vector<QueuedWrite> deferred;
   for (QueuedWrite& write : std::exchange(requests, {})) {
     const bool must_follow = write.must_follow(blocked);
-    const bool is_near = !must_follow || deferred.size() <= Prefetcher::kLookahead * blocked.size();
+    const bool is_near = !must_follow || deferred.size() <= Rehearser::kLookahead * blocked.size();
     if (is_near &&
-        prefetcher.is_request_ready(write.cold_wait, write.encoded.view(), write.origin) &&
+        rehearser.is_request_ready(write.cold_wait, write.encoded.view(), write.origin) &&
         !must_follow) {
       requests.push_back(std::move(write));
     } else {

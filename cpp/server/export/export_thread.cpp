@@ -43,10 +43,10 @@ Result<node::Exported> export_checkpoint(node::ExportJob job,
     kv::StateMachine state(**table);
     KV_TRY(state.restore((*meta)->state_machine));
     std::uint64_t bytes = 0;
-    const auto prefetch = [&](auto keys) {
-      (*table)->base().prefetch_keys(kv::Space::kPage, keys);
+    const auto read_ahead = [&](auto keys) {
+      (*table)->base().read_ahead_keys(kv::Space::kPage, keys);
     };
-    const migrate::ExportOptions options{.wall_ms = job.wall_ms, .prefetch_pages = prefetch};
+    const migrate::ExportOptions options{.wall_ms = job.wall_ms, .read_ahead_pages = read_ahead};
     const auto summary = migrate::export_rdb(state, options, [&](BytesView chunk) {
       written = sink(chunk);
       if (!written) throw SinkFailed();

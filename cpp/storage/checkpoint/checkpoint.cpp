@@ -27,9 +27,9 @@ Status write_changes(const Memtable& changes, const std::shared_ptr<Environment>
   if (changes.is_cleared()) KV_TRY(transaction.clear());
   for (std::size_t i = 0; i < kv::kSpaceCount; ++i) {
     const auto space = static_cast<kv::Space>(i);
-    EntryPrefetcher prefetcher(*view, changes, space);
+    EntryReadAhead read_ahead(*view, changes, space);
     for (const MemtableEntry& entry : changes.ordered(space)) {
-      prefetcher.advance();
+      read_ahead.advance();
       KV_TRY(entry.is_tombstone() ? transaction.erase(space, entry.key())
                                   : transaction.put(space, entry.key(), entry.value()));
     }
@@ -86,20 +86,20 @@ Result<std::optional<CheckpointMeta>> read_checkpoint_meta(const ReadTransaction
   });
 }
 
-EntryPrefetcher::EntryPrefetcher(const ReadTransaction& view, const Memtable& changes,
-                                 kv::Space space)
+EntryReadAhead::EntryReadAhead(const ReadTransaction& view, const Memtable& changes,
+                               kv::Space space)
     : view_(view),
       space_(space),
       end_(changes.ordered(space).end()),
       next_(changes.hides_lower_layers(space) ? end_ : changes.ordered(space).begin()) {}
 
-void EntryPrefetcher::advance() {
+void EntryReadAhead::advance() {
   constexpr std::size_t kBatchKeys = 128;  // enough reads to keep an SSD busy
   if (position_++ % kBatchKeys != 0) return;
   std::array<BytesView, kBatchKeys> keys;
   std::size_t count = 0;
   for (; count < kBatchKeys && next_ != end_; ++next_) keys[count++] = next_->key();
-  view_.prefetch_keys(space_, std::span(keys).first(count));
+  view_.read_ahead_keys(space_, std::span(keys).first(count));
 }
 
 CheckpointStore::CheckpointStore(Disk& disk) : disk_(disk) {}

@@ -51,9 +51,9 @@ struct CheckpointJob {
 };
 
 // Reads the stored records that a memtable replaces in batches, ahead of a loop over its entries.
-class EntryPrefetcher {
+class EntryReadAhead {
  public:
-  EntryPrefetcher(const ReadTransaction& view, const Memtable& changes, kv::Space space);
+  EntryReadAhead(const ReadTransaction& view, const Memtable& changes, kv::Space space);
   // Must be called before each entry.
   void advance();
 

@@ -101,7 +101,7 @@ BytesView ReadTransaction::verify(std::uint8_t space, BytesView key, BytesView s
   if (is_large && verified_records_.contains({stored.data(), crc32c(key)})) {
     return stored.substr(0, stored.size() - kRecordChecksumBytes);
   }
-  if (is_large) view_->prefetch(stored);
+  if (is_large) view_->read_ahead(stored);
   const auto value = checked_value(space, key, stored);
   if (!value) throw_corrupt(kChecksumMismatch);
   if (is_large) {

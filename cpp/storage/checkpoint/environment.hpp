@@ -41,8 +41,8 @@ class ReadTransaction {
   [[nodiscard]] bool request(kv::Space space, BytesView key) const {
     return view_->request(std::to_underlying(space), key);
   }
-  void prefetch_keys(kv::Space space, std::span<const BytesView> keys) const {
-    view_->prefetch_keys(std::to_underlying(space), keys);
+  void read_ahead_keys(kv::Space space, std::span<const BytesView> keys) const {
+    view_->read_ahead_keys(std::to_underlying(space), keys);
   }
 
   [[nodiscard]] TreeUsage usage() const { return view_->usage(); }

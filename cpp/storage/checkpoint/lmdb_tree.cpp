@@ -173,7 +173,7 @@ class LmdbWriter final : public TreeWriter {
   [[nodiscard]] Result<bool> subtract_old_record(std::uint8_t space, BytesView key) {
     const TreeSearch search = search_tree(cursors_[database_index(space)], key);
     const auto is_intact = [&](const std::optional<TreeRecord>& record) {
-      if (record && record->stored.size() >= kLargeRecordBytes) file_.prefetch(record->stored);
+      if (record && record->stored.size() >= kLargeRecordBytes) file_.read_ahead(record->stored);
       return !record || checked_value(space, record->key, record->stored);
     };
     if (search.is_corrupt || !is_intact(search.before) || !is_intact(search.at_or_after)) {

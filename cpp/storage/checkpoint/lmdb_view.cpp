@@ -93,9 +93,9 @@ class LmdbView final : public TreeView {
     return std::make_unique<LmdbCursor>(transaction_.get(), databases_[database_index(space)],
                                         pages(space));
   }
-  void prefetch(BytesView stored) const override { file_.prefetch(stored); }
-  void prefetch_keys(std::uint8_t space, std::span<const BytesView> keys) const override {
-    pages(space).prefetch(keys);
+  void read_ahead(BytesView stored) const override { file_.read_ahead(stored); }
+  void read_ahead_keys(std::uint8_t space, std::span<const BytesView> keys) const override {
+    pages(space).read_ahead_keys(keys);
   }
   bool request(std::uint8_t space, BytesView key) const override {
     return pages(space).request(key);

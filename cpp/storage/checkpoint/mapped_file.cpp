@@ -50,7 +50,7 @@ bool MappedFile::is_resident(BytesView range) const {
 }
 
 // Unlike madvise(), posix_fadvise() does not take the lock of the address space.
-void MappedFile::prefetch(BytesView range) const {
+void MappedFile::read_ahead(BytesView range) const {
   if (offset_of(range) >= map_.size()) return;
   for (std::size_t pos = 0; pos < range.size(); pos += kAdviceBytes) {
     const BytesView part = range.substr(pos, kAdviceBytes);
@@ -67,7 +67,7 @@ void MappedFile::request(std::span<const BytesView> ranges) {
   try {
     if (!thread_.joinable()) thread_ = std::thread(&MappedFile::run, this);
   } catch (const std::system_error&) {  // the process has reached its limit of threads
-    for (const auto& [end, range] : std::exchange(queue_, {})) prefetch(range);
+    for (const auto& [end, range] : std::exchange(queue_, {})) read_ahead(range);
   }
   lock.unlock();
   changed_.notify_one();
@@ -91,7 +91,7 @@ void MappedFile::run() {
       if (range.size() > kAdviceBytes) queue_.emplace(end, range.substr(kAdviceBytes));
     }
     lock.unlock();
-    for (const auto& [end, range] : batch) prefetch(range.substr(0, kAdviceBytes));
+    for (const auto& [end, range] : batch) read_ahead(range.substr(0, kAdviceBytes));
     lock.lock();
   }
 }

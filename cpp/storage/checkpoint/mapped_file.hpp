@@ -37,8 +37,8 @@ class MappedFile {
   [[nodiscard]] bool is_resident(BytesView range) const;
   // Starts reading `range`, if it is in the map. The call does not wait for the data, but it may
   // wait for free memory and for a slot in the device's queue.
-  void prefetch(BytesView range) const;
-  // Leaves prefetch() to a thread, and so never waits. Drops the ranges if the queue is full.
+  void read_ahead(BytesView range) const;
+  // Leaves read_ahead() to a thread, and so never waits. Drops the ranges if the queue is full.
   void request(std::span<const BytesView> ranges);
   // Returns when the last page of `range` has been read.
   void wait_for(BytesView range) const;

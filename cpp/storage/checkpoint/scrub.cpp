@@ -90,12 +90,12 @@ void Scrub::account_for(const Memtable& changes, const ReadTransaction& view) {
   for (std::size_t i = 0; i < kv::kSpaceCount; ++i) {
     const auto space = static_cast<kv::Space>(i);
     const bool cleared = changes.hides_lower_layers(space);
-    EntryPrefetcher prefetcher(view, changes, space);
+    EntryReadAhead read_ahead(view, changes, space);
     for (const MemtableEntry& entry : changes.ordered(space)) {
       const bool visited = i < space_ || (i == space_ && entry.key() < next_key_);
       if (!visited) written_ahead_bytes_ += entry.key().size() + entry.value().size();
       if (!visited || !kv::spec_of(space).is_hashed) continue;
-      prefetcher.advance();
+      read_ahead.advance();
       if (const auto old = cleared ? std::nullopt : view.get(space, entry.key())) {
         hash_->remove(space, entry.key(), *old);
       }

@@ -24,7 +24,7 @@ inline constexpr const char* kDataFile = "data.mdb";
 // The maximum size of that file.
 inline constexpr std::uint64_t kMaxTreeBytes = 1ULL << 40U;
 
-// Records of at least this size are prefetched, and verified only once per read transaction.
+// Records of at least this size are read ahead, and verified only once per read transaction.
 inline constexpr std::size_t kLargeRecordBytes = std::size_t{16} << 10U;
 
 struct TreeRecord {
@@ -90,10 +90,10 @@ class TreeView {
   [[nodiscard]] virtual TreeSearch find(std::uint8_t space, BytesView key) const = 0;
   [[nodiscard]] virtual std::unique_ptr<TreeCursor> new_cursor(std::uint8_t space) const = 0;
   // Hints that all of a large record is about to be read.
-  virtual void prefetch(BytesView /*stored*/) const {}
+  virtual void read_ahead(BytesView /*stored*/) const {}
   // Hints that `keys` are about to be read or written. May wait while their pages are read
   // together.
-  virtual void prefetch_keys(std::uint8_t /*space*/, std::span<const BytesView> /*keys*/) const {}
+  virtual void read_ahead_keys(std::uint8_t /*space*/, std::span<const BytesView> /*keys*/) const {}
   // Returns true if a search for `key` and reading the records that it returns would not wait for
   // the disk. Otherwise starts the next of those reads, so a caller must ask again. Never waits.
   [[nodiscard]] virtual bool request(std::uint8_t /*space*/, BytesView /*key*/) const {

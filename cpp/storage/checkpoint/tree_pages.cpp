@@ -54,8 +54,8 @@ bool TreePages::request(BytesView key) {
   return false;
 }
 
-void TreePages::prefetch(std::span<const BytesView> keys) {
-  if (!should_prefetch()) return;
+void TreePages::read_ahead_keys(std::span<const BytesView> keys) {
+  if (!should_read_ahead()) return;
   is_cold_ = false;
   // Each iteration gets one level further. Adjacent leaves and overflow pages add two levels.
   for (std::size_t level = 0; level < tree_.depth + 2U; ++level) {
@@ -63,7 +63,7 @@ void TreePages::prefetch(std::span<const BytesView> keys) {
     if (missing_.empty()) return;
     is_cold_ = true;
     const std::vector<BytesView> ranges = take_missing();
-    for (const BytesView range : ranges) file_.prefetch(range);
+    for (const BytesView range : ranges) file_.read_ahead(range);
     for (const BytesView range : ranges) file_.wait_for(range);
   }
 }
@@ -87,7 +87,7 @@ void TreePages::on_seek(const TreeRecord& record) {
 
 // This thread waits for the disk anyway, so it starts the reads itself. A long reader therefore
 // never occupies the queue of MappedFile::request().
-void TreePages::read_ahead(const TreeRecord& record, bool was_requested) {
+void TreePages::read_ahead_of_scan(const TreeRecord& record, bool was_requested) {
   const std::size_t count = 1 + (record.stored.size() >> std::countr_zero(file_.page_bytes()));
   scan_page_ = page_of(record);
   scanned_pages_ += count;
@@ -96,18 +96,18 @@ void TreePages::read_ahead(const TreeRecord& record, bool was_requested) {
   if (unchecked_pages_ < check_interval_pages_) return;
   unchecked_pages_ = 0;
   check_interval_pages_ = std::min(2 * check_interval_pages_, kReadAheadPages);
-  if (!should_prefetch()) return;
+  if (!should_read_ahead()) return;
   const std::size_t size = std::min(scanned_pages_, kReadAheadPages);
   // Windows overlap, because the overflow pages of a leaf are known only after it has been read.
   check_interval_pages_ = (size + 1) / 2;
   Window window{.pages = size, .max_value_pages = size};
   visit_after(tree_.root, tree_.depth, record.key, window);
   is_cold_ = !missing_.empty();
-  for (const BytesView range : take_missing()) file_.prefetch(range);
+  for (const BytesView range : take_missing()) file_.read_ahead(range);
 }
 
 // Asking about a page costs as much as scanning it, so it starts only after a wait for the disk.
-bool TreePages::should_prefetch() {
+bool TreePages::should_read_ahead() {
   rusage usage{};
   ::getrusage(RUSAGE_THREAD, &usage);
   return std::exchange(major_faults_, usage.ru_majflt) != usage.ru_majflt || is_cold_;

@@ -31,7 +31,7 @@ class TreePages {
 
   // See TreeView.
   [[nodiscard]] bool request(BytesView key);
-  void prefetch(std::span<const BytesView> keys);
+  void read_ahead_keys(std::span<const BytesView> keys);
   // Returns a number of steps that the cursor at `key` can take without waiting. If that is 0, it
   // requests as many pages as the scan has read. Never waits.
   [[nodiscard]] std::size_t request_after(BytesView key);
@@ -40,7 +40,7 @@ class TreePages {
   // one ended continues that scan. on_next() reads ahead unless request_after() covered the step.
   void on_seek(const TreeRecord& record);
   void on_next(const TreeRecord& record, bool was_requested) {
-    if (page_of(record) != scan_page_) read_ahead(record, was_requested);
+    if (page_of(record) != scan_page_) read_ahead_of_scan(record, was_requested);
   }
 
  private:
@@ -72,8 +72,8 @@ class TreePages {
   [[nodiscard]] std::size_t page_of(const TreeRecord& record) const {
     return file_.offset_of(record.stored) >> std::countr_zero(file_.page_bytes());
   }
-  void read_ahead(const TreeRecord& record, bool was_requested);
-  [[nodiscard]] bool should_prefetch();
+  void read_ahead_of_scan(const TreeRecord& record, bool was_requested);
+  [[nodiscard]] bool should_read_ahead();
   // Empties `missing_`, and returns its ranges with adjacent ones merged.
   [[nodiscard]] std::vector<BytesView> take_missing();
 
@@ -84,7 +84,7 @@ class TreePages {
   std::array<SeenPage, 256> seen_{};  // in memory; indexed by page number, modulo the size
   absl::flat_hash_set<const char*> resident_values_;  // large ones that were entirely in memory
 
-  bool is_cold_ = false;            // the last prefetch found a missing page
+  bool is_cold_ = false;            // the last read-ahead found a missing page
   std::int64_t major_faults_ = -1;  // of this thread, at the last check
   std::size_t scan_page_ = 0;
   std::size_t scanned_pages_ = 0;

@@ -41,25 +41,25 @@ TEST_F(RdbExport, SplitsALargeElementIntoChunks) {
   EXPECT_TRUE(file.contains(element));
 }
 
-TEST_F(RdbExport, PrefetchesEachPageOfCollectionsOnceAndInBatches) {
+TEST_F(RdbExport, ReadsEachPageOfCollectionsAheadOnceAndInBatches) {
   for (int i = 0; i < 900; ++i) {
     apply({.operation = kv::Operation::kListPush,
            .args = {std::to_string(i / 3), Bytes(i % 3 == 0 ? 5000 : 400, 'x')}});
   }
-  std::vector<Bytes> prefetched;
+  std::vector<Bytes> requested;
   std::size_t batches = 0;
-  const auto prefetch = [&](std::span<const BytesView> keys) {
-    for (const BytesView key : keys) prefetched.emplace_back(key);
+  const auto read_ahead = [&](std::span<const BytesView> keys) {
+    for (const BytesView key : keys) requested.emplace_back(key);
     ++batches;
   };
-  EXPECT_EQ(export_rdb(state_, {.prefetch_pages = prefetch}, [](BytesView) {}).keys, 300U);
+  EXPECT_EQ(export_rdb(state_, {.read_ahead_pages = read_ahead}, [](BytesView) {}).keys, 300U);
   std::vector<Bytes> stored;
   table_.scan(kv::Space::kPage, kv::big_endian_bytes(1), [&](BytesView key, BytesView) {
     stored.emplace_back(key);
     return true;
   });
-  std::ranges::sort(prefetched);
-  EXPECT_EQ(prefetched, stored);
+  std::ranges::sort(requested);
+  EXPECT_EQ(requested, stored);
   EXPECT_LT(batches, stored.size() / 32);
 }
 

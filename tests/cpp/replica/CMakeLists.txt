@@ -19,8 +19,8 @@ kv_test(replica
     sequencer_test.cpp
     pending_writes_test.cpp
     pipelines_test.cpp
-    prefetcher_test.cpp
     purge_schedule_test.cpp
+    rehearser_test.cpp
     replica_events_test.cpp
     replica_test.cpp
     divergence_check_test.cpp

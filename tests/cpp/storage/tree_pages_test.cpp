@@ -216,10 +216,10 @@ TEST_P(TreePagesTest, RecordsOfMemtableEntriesAreReadAhead) {
   for (std::size_t i = 0; i < 600; ++i) table->put(kSpace, key_of(i), "new");
   const auto changes = table->freeze();
   evict();
-  EntryPrefetcher prefetcher(*view, *changes, kSpace);
+  EntryReadAhead read_ahead(*view, *changes, kSpace);
   std::size_t resident = 0;
   for (const BytesView value : values) {
-    prefetcher.advance();
+    read_ahead.advance();
     if (is_resident(value)) ++resident;
   }
   EXPECT_GE(resident, 400U);  // the kernel may evict a batch

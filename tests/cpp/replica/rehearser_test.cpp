@@ -10,12 +10,12 @@ namespace kvcluster::replica {
 namespace {
 
 // The parameter is true if the clients use the leader.
-class PrefetcherTest : public testing::TestWithParam<bool> {
+class RehearserTest : public testing::TestWithParam<bool> {
  protected:
   static constexpr int kKeys = 300;
   static std::string key(int number) { return "k" + std::to_string(number); }
 
-  PrefetcherTest() {
+  RehearserTest() {
     for (int i = 0; i < kKeys; ++i) cluster.call(leader, {"SET", key(i), "1"});
     cluster.run_ms(100);
   }
@@ -41,7 +41,7 @@ class PrefetcherTest : public testing::TestWithParam<bool> {
   std::uint64_t node = GetParam() ? leader : cluster.other_than(leader);
 };
 
-TEST_P(PrefetcherTest, ColdReadDelaysOnlyItsConnection) {
+TEST_P(RehearserTest, ColdReadDelaysOnlyItsConnection) {
   evict(node);
   const auto cold = cluster.submit(node, {"GET", key(0)});
   cluster.submit(node, {"GET", key(1)});
@@ -58,7 +58,7 @@ TEST_P(PrefetcherTest, ColdReadDelaysOnlyItsConnection) {
   EXPECT_GE(cluster.at(node).cold_reads().wait_time, std::chrono::milliseconds(20));
 }
 
-TEST_P(PrefetcherTest, ColdWriteWaitsOutsideTheLog) {
+TEST_P(RehearserTest, ColdWriteWaitsOutsideTheLog) {
   evict(leader);
   const auto cold = cluster.submit(node, {"INCR", key(0)});
   const auto behind = cluster.submit(node, {"INCR", "new"});
@@ -73,7 +73,7 @@ TEST_P(PrefetcherTest, ColdWriteWaitsOutsideTheLog) {
   EXPECT_EQ(cluster.table(leader).blocking_reads, 0U);
 }
 
-TEST_P(PrefetcherTest, ColdWriteRunsOnceAfterALeaderChange) {
+TEST_P(RehearserTest, ColdWriteRunsOnceAfterALeaderChange) {
   evict(leader);
   const auto cold = cluster.submit(node, {"INCR", key(0)});
   run();
@@ -82,7 +82,7 @@ TEST_P(PrefetcherTest, ColdWriteRunsOnceAfterALeaderChange) {
   EXPECT_EQ(cluster.call(node, {"GET", key(0)}).reply, bulk("2"));
 }
 
-TEST_P(PrefetcherTest, FollowerRequestsTheRecordsOfManyEntries) {
+TEST_P(RehearserTest, FollowerRequestsTheRecordsOfManyEntries) {
   const std::uint64_t follower = cluster.other_than(leader);
   evict(follower);
   for (int i = 0; i < kKeys; ++i) cluster.submit(node, {"INCR", key(i)});
@@ -92,7 +92,7 @@ TEST_P(PrefetcherTest, FollowerRequestsTheRecordsOfManyEntries) {
   cluster.expect_equal_states();
 }
 
-TEST_P(PrefetcherTest, ExpiryRequestsManyKeys) {
+TEST_P(RehearserTest, ExpiryRequestsManyKeys) {
   for (int i = 0; i < kKeys; ++i) cluster.submit(leader, {"PEXPIRE", key(i), "500"});
   cluster.call(leader, {"DBSIZE"});
   evict(node);
@@ -102,7 +102,7 @@ TEST_P(PrefetcherTest, ExpiryRequestsManyKeys) {
   EXPECT_LE(cluster.table(node).blocking_reads, 1U) << "the leader looks up the next expiry time";
 }
 
-TEST_P(PrefetcherTest, EvictionDoesNotBlock) {
+TEST_P(RehearserTest, EvictionDoesNotBlock) {
   evict(node);
   const BytesView settings[] = {"maxmemory-policy", "allkeys-lru", "maxmemory", "5000"};
   cluster.submit_encoded(node, kv::encode_settings(settings).value(), RequestBatch::Mode::kWrite);
@@ -113,14 +113,14 @@ TEST_P(PrefetcherTest, EvictionDoesNotBlock) {
   EXPECT_EQ(cluster.table(node).blocking_reads, 0U);
 }
 
-TEST_P(PrefetcherTest, RequestRunsIfItsRecordNeverArrives) {
+TEST_P(RehearserTest, RequestRunsIfItsRecordNeverArrives) {
   evict(node);
   EXPECT_EQ(cluster.call(node, {"GET", key(0)}).reply, bulk("1"));
   EXPECT_EQ(cluster.table(node).blocking_reads, 1U);
   EXPECT_EQ(cluster.call(node, {"INCR", key(1)}).reply, kv::Reply::integer(2));
 }
 
-TEST_P(PrefetcherTest, RehearsalsStopWhileNothingIsCold) {
+TEST_P(RehearserTest, RehearsalsStopWhileNothingIsCold) {
   evict(node);
   cluster.call(node, {"SET", "large", std::string(1U << 20U, 'v')});
   for (int i = 0; i < 300; ++i) {
@@ -130,7 +130,7 @@ TEST_P(PrefetcherTest, RehearsalsStopWhileNothingIsCold) {
   EXPECT_EQ(complete_reads(node), 0U);
 }
 
-TEST_P(PrefetcherTest, RehearsalDoesNotChangeTheVariablesOfALibrary) {
+TEST_P(RehearserTest, RehearsalDoesNotChangeTheVariablesOfALibrary) {
   evict(leader);
   cluster.call(node, {"FUNCTION", "LOAD",
                       "#!lua name=l\nlocal n = 0 "
@@ -139,7 +139,7 @@ TEST_P(PrefetcherTest, RehearsalDoesNotChangeTheVariablesOfALibrary) {
   EXPECT_EQ(cluster.call(node, {"FCALL", "f", "0"}).reply, kv::Reply::integer(2));
 }
 
-INSTANTIATE_TEST_SUITE_P(LeaderAndFollower, PrefetcherTest, testing::Bool());
+INSTANTIATE_TEST_SUITE_P(LeaderAndFollower, RehearserTest, testing::Bool());
 
 }  // namespace
 }  // namespace kvcluster::replica

@@ -23,14 +23,14 @@
 
 namespace kvcluster::replica {
 
-class Prefetcher {
+class Rehearser {
  public:
   // After this time, work runs although it may block. Its records may not fit into memory together.
   static constexpr Duration kMaxWait = std::chrono::seconds(1);
   // The number of a connection's requests that are rehearsed while its first one waits.
   static constexpr std::size_t kLookahead = 32;
 
-  Prefetcher(const Options& options, const Instant& now, const kv::StateMachine& state)
+  Rehearser(const Options& options, const Instant& now, const kv::StateMachine& state)
       : options_(options), now_(now), state_(state) {}
 
   void begin_iteration();

@@ -1,4 +1,4 @@
-#include "replica/prefetcher.hpp"
+#include "replica/rehearser.hpp"
 
 #include <algorithm>
 #include <utility>
@@ -20,7 +20,7 @@ constexpr std::uint8_t kMaxBackoff = 5;
 
 }  // namespace
 
-void Prefetcher::begin_iteration() {
+void Rehearser::begin_iteration() {
   renew_budget();
   retries_.erase(retries_.begin(), retries_.upper_bound(now_));
   if (now_ < next_fault_check_) return;
@@ -30,7 +30,7 @@ void Prefetcher::begin_iteration() {
   if (faults > 0) work_left_ = kWorkAfterColdRead;
 }
 
-bool Prefetcher::is_cold(ColdWait& wait, absl::FunctionRef<void(kv::Rehearsal&)> rehearse) {
+bool Rehearser::is_cold(ColdWait& wait, absl::FunctionRef<void(kv::Rehearsal&)> rehearse) {
   const std::uint64_t work_before = state_.work();
   kv::Rehearsal rehearsal(state_, options_.limits, scripts_);
   rehearse(rehearsal);
@@ -53,7 +53,7 @@ bool Prefetcher::is_cold(ColdWait& wait, absl::FunctionRef<void(kv::Rehearsal&)>
   return true;
 }
 
-bool Prefetcher::is_ready(ColdWait& wait, absl::FunctionRef<void(kv::Rehearsal&)> rehearse) {
+bool Rehearser::is_ready(ColdWait& wait, absl::FunctionRef<void(kv::Rehearsal&)> rehearse) {
   if (wait.is_over) return true;
   if (now_ < wait.retry_at) return false;
   wait.since = std::min(wait.since, now_);
@@ -73,7 +73,7 @@ bool Prefetcher::is_ready(ColdWait& wait, absl::FunctionRef<void(kv::Rehearsal&)
   return true;
 }
 
-bool Prefetcher::is_request_ready(ColdWait& wait, BytesView request, const Origin& origin) {
+bool Rehearser::is_request_ready(ColdWait& wait, BytesView request, const Origin& origin) {
   return is_ready(wait, [&](kv::Rehearsal& rehearsal) {
     rehearsal.run_request(request, origin.random_seed());
   });
