@@ -13,9 +13,9 @@ BlockedRead::BlockedRead(const Context& context, Args args, Bytes request,
   start(kv::awaited_keys(request_), mode, request_, redirect_slot(context.view, info.key));
 }
 
-void BlockedRead::on_reply(Mode /*mode*/, const kv::Reply& reply, Index /*index*/) {
+auto BlockedRead::on_reply(State /*from*/, kv::Reply reply, Index /*index*/) -> Action {
   const auto* const array = std::get_if<kv::Array>(&reply.value);
-  if (array == nullptr) return finish(reply);  // a map of entries, or an error
+  if (array == nullptr) return Finish{std::move(reply)};  // a map of entries, or an error
   std::vector<std::uint64_t> numbers;
   for (const kv::Reply& item : array->items) {
     if (const auto* const number = std::get_if<std::int64_t>(&item.value))
@@ -23,21 +23,34 @@ void BlockedRead::on_reply(Mode /*mode*/, const kv::Reply& reply, Index /*index*
   }
   if (numbers.empty() ||
       !kv::encode_resumed_read(request_, std::span(numbers).subspan(1), resumed_read_))
-    return finish(kv::Reply::error("ERR malformed internal reply"));
+    return Finish{kv::Reply::error("ERR malformed internal reply")};
   empty_at_ = Index(numbers.front());
+  return Park{};
 }
 
-void BlockedRead::on_key_changed(bool /*may_take*/) {
+auto BlockedRead::on_event(Event event) -> Action {
+  switch (event) {
+    case Event::kParked:
+      if (const auto error = not_serving_error(context_.view))
+        return Finish{kv::Reply::error(*error)};
+      return read_locally();  // entries may have arrived since the read
+    case Event::kWoken:
+      return read_locally();
+    case Event::kTimeout:
+      break;
+  }
+  if (context_.client.is_closing()) return Abandon{};
+  return Finish{kv::Reply::nil()};
+}
+
+auto BlockedRead::read_locally() const -> Action {
   const NodeView& view = context_.view;
   const kv::StateMachine* const state = view.state();
-  if (state == nullptr || state->applied() < empty_at_) return;
+  if (state == nullptr || state->applied() < empty_at_) return Park{};
   const kv::ReadTime time{.expired_by = mode() == Mode::kLocalRead ? view.estimated_time() : 0};
-  const kv::Reply entries = state->try_read(resumed_read_, time, view.options().limits).value();
-  if (!is_nil(entries)) finish(entries);
-}
-
-void BlockedRead::on_timeout() {
-  return context_.client.is_closing() ? abandon() : finish(kv::Reply::nil());
+  kv::Reply entries = state->try_read(resumed_read_, time, view.options().limits).value();
+  if (is_nil(entries)) return Park{};
+  return Finish{std::move(entries)};
 }
 
 }  // namespace kvcluster::frontend

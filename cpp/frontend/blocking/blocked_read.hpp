@@ -13,12 +13,9 @@ class BlockedRead final : public BlockedCommand {
               Mode mode);
 
  private:
-  void on_reply(Mode mode, const kv::Reply& reply, Index index) override;
-  void on_parked() override {
-    wake(/*may_take=*/false);
-  }  // entries may have arrived since the read
-  void on_key_changed(bool may_take) override;
-  void on_timeout() override;
+  Action on_reply(State from, kv::Reply reply, Index index) override;
+  Action on_event(Event event) override;
+  [[nodiscard]] Action read_locally() const;
 
   Bytes resumed_read_;
   Index empty_at_;

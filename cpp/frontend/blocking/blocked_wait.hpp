@@ -16,28 +16,27 @@ class BlockedWait final : public BlockedCommand {
     start(/*keys=*/{}, Mode::kRead, poll_, /*hash_slot=*/0);
   }
 
-  void on_timer() override {
-    return is_parked() ? submit(Mode::kRead, poll_) : unblock(kv::Reply::nil());
-  }
-
  private:
   static constexpr std::int64_t kMaxPollIntervalMs = 100;
 
-  void on_reply(Mode /*mode*/, const kv::Reply& reply, Index /*index*/) override {
+  Action on_reply(State /*from*/, kv::Reply reply, Index /*index*/) override {
     const auto* const applied = std::get_if<std::int64_t>(&reply.value);
-    if (applied == nullptr) return finish(reply);
+    if (applied == nullptr) return Finish{std::move(reply)};
     if (write_ == Index{}) write_ = context_.client.last_write;
     // A client that has not written here may have reconnected, so it waits for all earlier writes.
     if (write_ == Index{}) write_ = Index(static_cast<std::uint64_t>(*applied));
+    return Park{};
   }
-  void on_parked() override {
-    if (wait_.is_satisfied_by(copies())) return finish(wait_.reply(copies()));
-    set_timer(poll_interval_ms_);
-    poll_interval_ms_ = std::min(2 * poll_interval_ms_, kMaxPollIntervalMs);
-  }
-  void on_timeout() override {
-    if (context_.client.is_closing() && !wait_.is_satisfied_by(copies())) return abandon();
-    finish(wait_.reply(copies()));
+  Action on_event(Event event) override {
+    if (event == Event::kWoken) return Submit{poll_};
+    if (wait_.is_satisfied_by(copies())) return Finish{wait_.reply(copies())};
+    if (event == Event::kParked) {
+      const std::int64_t delay_ms = poll_interval_ms_;
+      poll_interval_ms_ = std::min(2 * delay_ms, kMaxPollIntervalMs);
+      return Park{delay_ms};
+    }
+    if (context_.client.is_closing()) return Abandon{};
+    return Finish{wait_.reply(copies())};
   }
   [[nodiscard]] Copies copies() const {
     return Copies::of(write_, context_.view.durable_indices());

@@ -3,15 +3,13 @@
 #include <algorithm>
 #include <utility>
 
-#include "base/mutant.hpp"
 #include "frontend/routing.hpp"
 
 namespace kvcluster::frontend {
 
 BlockedWrite::BlockedWrite(const Context& context, Args args, Bytes request,
                            const kv::RequestInfo& info)
-    : BlockedCommand(context, Mode::kWrite, *info.block_ms, args, std::move(request)),
-      is_pop_(info.is_pop) {
+    : BlockedCommand(context, Mode::kWrite, *info.block_ms, args, std::move(request), info.is_pop) {
   kv::encode_probe(request_, probe_);
   std::vector<kv::AwaitedKey> keys = kv::awaited_keys(request_);
   const std::uint16_t slot = redirect_slot(context.view, info.key);
@@ -49,63 +47,59 @@ bool BlockedWrite::is_ready_locally() const {
   return !probe || probe->is_ready();
 }
 
-void BlockedWrite::on_reply(Mode mode, const kv::Reply& reply, Index index) {
-  // Release the claim, so that other waiters are offered the element.
-  bool had_claim = std::exchange(has_claim_, false) || mode == Mode::kWrite;
-  if (mutated(Mutant::kClaimNotReleased)) had_claim = false;
-  if (had_claim) context_.key_waits.mark_ready(context_.client.id, index);
-
-  if (mode == Mode::kRead) {
+auto BlockedWrite::on_reply(State from, kv::Reply reply, Index index) -> Action {
+  if (from != State::kWriting) {
     const auto probe = kv::ProbeResult::from_reply(reply);
-    if (!probe) return finish(reply);
+    if (!probe) return Finish{std::move(reply)};
     if (!probe->is_ready()) empty_at_ = probe->index;
-  } else if (is_nil(reply)) {
-    empty_at_ = index;  // another client was faster
-  } else {
-    if (is_pop_ && index != Index{} && std::holds_alternative<kv::Array>(reply.value))
-      context_.pops.on_popped(id_, index);
-    finish(reply);
+    return Park{};
   }
+  if (is_nil(reply)) {
+    empty_at_ = index;  // another client was faster
+    return Park{};
+  }
+  if (is_pop_ && index != Index{} && std::holds_alternative<kv::Array>(reply.value))
+    context_.pops.on_popped(id_, index);
+  return Finish{std::move(reply)};
 }
 
-// Data may have arrived since the request. KeyWaits offers it to the first client in the queue.
-void BlockedWrite::on_parked() {
-  if (is_ready_locally()) context_.key_waits.mark_ready(context_.client.id);
+auto BlockedWrite::on_event(Event event) -> Action {
+  switch (event) {
+    case Event::kParked:
+      // Data may have arrived since the request. KeyWaits offers it to the first client in line.
+      if (is_ready_locally()) context_.key_waits.mark_ready(context_.client.id);
+      return Park{};
+    case Event::kWoken:
+      return propose_if_ready();
+    case Event::kTimeout:
+      break;
+  }
+  if (context_.client.is_closing()) return Abandon{};
+  // A nil reply requires that the keys were observed empty at some point during the wait.
+  return empty_at_ ? Finish{kv::Reply::nil()} : propose();
 }
 
-void BlockedWrite::on_key_changed(bool may_take) {
+auto BlockedWrite::propose_if_ready() -> Action {
   const NodeView& view = context_.view;
   const kv::StateMachine* const state = view.state();
-  if (!may_take || state == nullptr || state->applied() < empty_at_.value_or(Index{})) return;
+  if (state == nullptr || state->applied() < empty_at_.value_or(Index{})) return Park{};
   if (is_pop_ && context_.pops.is_stopping()) {
     context_.client.close(CloseReason::kNodeStopping);
-    return abandon();  // the client repeats the command on another node
+    return Abandon{};  // the client repeats the command on another node
   }
   const auto probe =
       kv::ProbeResult::from_reply(state->try_read(probe_, {}, view.options().limits).value());
   if (!probe || probe->is_ready()) return propose();
-  if (!probe->ready_at) return;
+  if (!probe->ready_at) return Park{};
   // XREADGROUP with CLAIM waits for an entry to become idle, which changes no key.
   const WallMillis now = view.estimated_time();
   if (*probe->ready_at <= now) return propose();
-  set_timer(static_cast<std::int64_t>(*probe->ready_at - now));
+  return Park{static_cast<std::int64_t>(*probe->ready_at - now)};
 }
 
-void BlockedWrite::propose() {
+auto BlockedWrite::propose() -> Action {
   ++context_.stats.counters.writes;
-  submit(Mode::kWrite, request_);
-}
-
-void BlockedWrite::on_timer() {
-  if (context_.view.now() >= deadline_) return unblock(kv::Reply::nil());
-  context_.key_waits.set_deadline(context_.client.id, deadline_);
-  context_.key_waits.mark_ready(context_.client.id);
-}
-
-void BlockedWrite::on_timeout() {
-  if (context_.client.is_closing()) return abandon();
-  // A nil reply requires that the keys were observed empty at some point during the wait.
-  return empty_at_ ? finish(kv::Reply::nil()) : propose();
+  return Submit{request_};
 }
 
 }  // namespace kvcluster::frontend

@@ -16,23 +16,16 @@ class BlockedWrite final : public BlockedCommand {
  public:
   BlockedWrite(const Context& context, Args args, Bytes request, const kv::RequestInfo& info);
 
-  void on_timer() override;
-  [[nodiscard]] bool is_popping() const override { return is_pop_ && is_writing(); }
-
  private:
   [[nodiscard]] bool can_skip_probe(const std::vector<kv::AwaitedKey>& keys) const;
   [[nodiscard]] bool is_ready_locally() const;
-  void on_reply(Mode mode, const kv::Reply& reply, Index index) override;
-  void on_parked() override;
-  void on_key_changed(bool may_take) override;
-  bool claim(bool may_take) override { return has_claim_ = has_claim_ || may_take; }
-  void on_timeout() override;
-  void propose();
+  Action on_reply(State from, kv::Reply reply, Index index) override;
+  Action on_event(Event event) override;
+  [[nodiscard]] Action propose_if_ready();
+  [[nodiscard]] Action propose();
 
-  const bool is_pop_;  // see PopDelivery
   Bytes probe_;
   std::optional<Index> empty_at_;  // a log index at which the keys had no data
-  bool has_claim_ = false;         // other waiters were skipped in favor of this one
 };
 
 }  // namespace kvcluster::frontend

@@ -5,6 +5,7 @@
 #include <memory>
 #include <utility>
 
+#include "base/check.hpp"
 #include "frontend/blocking/blocked_command.hpp"
 
 namespace kvcluster::frontend {
@@ -15,10 +16,12 @@ class Blocker {
 
   template <typename Command, typename... Arguments>
   void start(Arguments&&... arguments) {
+    KV_CHECK(!active(), "a connection may have only one blocking command");
     command_ = std::make_unique<Command>(context_, std::forward<Arguments>(arguments)...);
+    command_->check_invariants();
   }
-  void complete(const kv::Reply& reply, Index index) {
-    run([&] { command_->complete(reply, index); });
+  void complete(kv::Reply reply, Index index) {
+    run([&] { command_->complete(std::move(reply), index); });
   }
   bool wake(bool may_take = true) {
     bool has_claim = false;
@@ -49,6 +52,7 @@ class Blocker {
   void run(const auto& event) {
     if (!active()) return;
     event();
+    command_->check_invariants();
     if (command_->is_finished()) command_.reset();
   }
 

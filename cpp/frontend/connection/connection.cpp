@@ -71,7 +71,7 @@ void Connection::deliver(replica::Completion&& completion) {
     }
   }
   kv::Reply reply = submitter_.resolve(std::move(completion), waiting);
-  if (waiting.kind == ReplyKind::kBlocking) return blocker_.complete(reply, index);
+  if (waiting.kind == ReplyKind::kBlocking) return blocker_.complete(std::move(reply), index);
   if (waiting.kind == ReplyKind::kCatchUp) return catch_up_.complete(id, waiting, std::move(reply));
   submitter_.deliver(id, waiting, reply);
 }
