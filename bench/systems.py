@@ -15,11 +15,12 @@ from typing import Any
 from bench.connection import Connection
 from bench.options import Options
 from kvcluster import LocalCluster
+from kvcluster.testing.waiting import wait_until
 from tests.campaigns.compatibility import comparison
 from tests.campaigns.harness import BUILD, ROOT, HarnessError
 from tests.campaigns.harness.commands import run
 from tests.campaigns.harness.packages import fetch_conda_program, tool
-from tests.campaigns.harness.processes import Process, free_port, wait_until
+from tests.campaigns.harness.processes import Process, free_port
 from tests.campaigns.harness.servers import RedisServer, redis_server, send_command
 
 KVCLUSTER, REDIS, ETCD = "kvcluster", "Redis", "etcd"
@@ -96,7 +97,9 @@ def warm_cluster(
 
         # Only sustained writes make a node allocate the segments.
         run("redis-benchmark", "-p", port, "-P", 16, "-n", 15_000, "SET", "warmup", "v" * 1000)
-        wait_until(lambda: min(map(spares, cluster.ids)) >= _SPARE_SEGMENTS, "spare WAL segments")
+        cluster.wait_for(
+            lambda: min(map(spares, cluster.ids)) >= _SPARE_SEGMENTS, what="spare WAL segments"
+        )
         yield cluster
 
 
@@ -155,7 +158,7 @@ def _wait_for_replicas(port: int, count: int) -> None:
     def are_online() -> bool:
         return send_command(port, "INFO replication").count(b"state=online") == count
 
-    wait_until(are_online, "Redis's replicas", 60)
+    wait_until(are_online, "Redis's replicas")
     # The primary may hold back its writes for another second, until a replica first reports.
     with closing(Connection(port)) as connection:
         connection.run([("SET", "warmup", "v"), ("WAIT", str(count), "0")])
@@ -207,7 +210,7 @@ def etcd(options: Options) -> Iterator[Servers]:
 
         def nodes() -> list[Node]:
             leader = wait_until(
-                lambda: next(filter(leads, ports), 0), "etcd's leader", 60, retry_on=(OSError,)
+                lambda: next(filter(leads, ports), 0), "etcd's leader", retry_on=OSError
             )
             ordered = sorted(ports, key=lambda port: port != leader)
             return [Node(port, members[port].child.pid) for port in ordered]

@@ -13,8 +13,9 @@ from bench.options import Options
 from bench.page import Section
 from bench.systems import ETCD, KVCLUSTER, REDIS, VALUE_BYTES, Servers
 from bench.tables import TableData
+from kvcluster.testing.waiting import wait_until
 from tests.campaigns.harness import HarnessError
-from tests.campaigns.harness.processes import anonymous_bytes, wait_until
+from tests.campaigns.harness.processes import anonymous_bytes
 
 TITLE = "Memory and restart time"
 
@@ -43,7 +44,9 @@ def _measure(servers: Servers, fill: Callable[[int, int], None], keys: int) -> t
     memory = max(anonymous_bytes(node.pid) for node in servers.nodes())
     start = time.monotonic()
     servers.crash()
-    wait_until(write, "the first write after a restart", 300, retry_on=(OSError, HarnessError))
+    wait_until(
+        write, "the first write after a restart", timeout=300, retry_on=(OSError, HarnessError)
+    )
     return str(memory >> 20), f"{time.monotonic() - start:.1f}"
 
 

@@ -26,6 +26,7 @@ if TYPE_CHECKING:
     from kvcluster.testing.local_cluster import LocalCluster
     from kvcluster.testing.recorded_client import RecordedClient
     from kvcluster.testing.samples import Sampler
+    from kvcluster.testing.waiting import wait_until
 else:
     __getattr__ = lazy_exports(
         __name__,
@@ -38,6 +39,7 @@ else:
             "kvcluster.testing.local_cluster": ["LocalCluster"],
             "kvcluster.testing.recorded_client": ["RecordedClient"],
             "kvcluster.testing.samples": ["Sampler"],
+            "kvcluster.testing.waiting": ["wait_until"],
             "kvcluster.process.timeline": ["Event"],
         },
     )
@@ -54,4 +56,5 @@ __all__ = [
     "Sampler",
     "assert_linearizable",
     "run_chaos",
+    "wait_until",
 ]

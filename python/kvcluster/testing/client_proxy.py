@@ -13,9 +13,9 @@ from collections.abc import AsyncIterator, Callable, Collection
 from typing import TypeAlias
 
 from kvcluster.client.directory import Address
-from kvcluster.testing.cluster_view import WAIT_SECONDS
 from kvcluster.testing.reply_faults import PendingCommands, ReplyFault
 from kvcluster.testing.tcp_proxy import TcpProxy, closing, dial, running
+from kvcluster.testing.waiting import WAIT_SECONDS
 
 _Streams: TypeAlias = tuple[asyncio.StreamReader, asyncio.StreamWriter]
 _POLL_SECONDS = 0.02

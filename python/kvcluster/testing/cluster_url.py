@@ -83,7 +83,7 @@ class ClusterUrl(ClusterView):
         statuses = []
         for node in usable:
             with contextlib.suppress(KvError, ValueError):  # It is starting, exiting or removed.
-                statuses.append(self.status(node))
+                statuses.append(self.status(node, timeout=0))
         # A resumed node may still consider itself the leader of an earlier term.
         best = max(statuses, key=lambda status: (status.term, status.is_leader), default=None)
         if best is None or (majority and not best.is_leader):

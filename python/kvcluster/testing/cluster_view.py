@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import contextlib
 import signal
-import time
 from collections.abc import Callable, Iterable
 from pathlib import Path
 from typing import Any, TypeVar
@@ -23,28 +22,17 @@ from kvcluster.client.sync import Client
 from kvcluster.errors import Corruption, KvError, NodeFailed, Timeout, Unavailable, from_reply
 from kvcluster.process.node import NodeProcess, NodeSpec
 from kvcluster.process.timeline import Event, read_log
+from kvcluster.testing.waiting import WAIT_SECONDS, attach_logs, attach_note, wait_until
 from kvcluster.text.wording import by_node, format_list, nodes
 
 T = TypeVar("T")
-_POLL_SECONDS = 0.005
-# The default limit of a wait. It detects a hang, and allows for a busy machine.
-WAIT_SECONDS = 60.0
-_QUERY_TIMEOUT_SECONDS = 5.0
-_FULL_HASH_TIMEOUT_SECONDS = 60.0
+# A query that gets no reply in this time is repeated on a new connection.
+_ATTEMPT_SECONDS = 5.0
+_FULL_HASH_ATTEMPT_SECONDS = 60.0
 
 
-def wait_until(condition: Callable[[], T | None], *, what: str, timeout: float = WAIT_SECONDS) -> T:
-    """Polls `condition` until it returns a true value, and returns that value.
-
-    Raises:
-        Timeout: `timeout` seconds passed. The message starts with `what`.
-    """
-    deadline = time.monotonic() + timeout
-    while not (value := condition()):
-        if time.monotonic() >= deadline:
-            raise Timeout(f"{what}: timed out after {timeout} s")
-        time.sleep(_POLL_SECONDS)
-    return value
+class _NoReplyError(Unavailable):
+    """A running node did not reply to a query."""
 
 
 def _common_index(results: Iterable[Checksums | StateHash]) -> int | None:
@@ -55,8 +43,10 @@ def _common_index(results: Iterable[Checksums | StateHash]) -> int | None:
 class ClusterView:
     """The read-only methods of `LocalCluster`.
 
-    A `node` argument is a node ID, and an unknown ID raises `ValueError`. Methods that query a
-    node raise `Unavailable` if it does not respond. Timeouts are in seconds.
+    A `node` argument is a node ID, and an unknown ID raises `ValueError`. Timeouts are in seconds.
+
+    A query is repeated until the node responds, by default for a minute. It raises `Unavailable`
+    after that time, or at once if the node is paused or has exited.
 
     Attributes:
         ids: IDs of the current members.
@@ -72,6 +62,7 @@ class ClusterView:
         self._processes: dict[int, NodeProcess] = {}
         self._actions: list[Event] = []
         self._probes: dict[int, redis.Redis] = {}
+        self._query_errors: dict[int, str] = {}  # Of the nodes whose last query failed.
         self._expected_exits: set[int] = set()
 
     @property
@@ -126,30 +117,27 @@ class ClusterView:
         options = {"retry": Retry(NoBackoff(), 0), **self.client_options, **options}
         return redis.Redis(*self._spec(node).address, **options)
 
-    def status(self, node: int) -> NodeStatus:
-        """Returns the node's `KV.STATUS`."""
-        return replies.node_status(self._query(node, ["KV.STATUS"]))
+    def status(self, node: int, *, timeout: float = WAIT_SECONDS) -> NodeStatus:
+        """Returns the node's `KV.STATUS`. With `timeout=0`, the node is asked once."""
+        return replies.node_status(self._query(node, ["KV.STATUS"], timeout=timeout))
 
-    def statuses(self) -> dict[int, NodeStatus]:
-        """Returns the status of every node that responds."""
+    def statuses(self, *, timeout: float = WAIT_SECONDS) -> dict[int, NodeStatus]:
+        """Returns the `status` of every node, and omits the nodes for which it fails."""
         statuses = {}
         for node, process in self._processes.items():
             if process.running and not process.paused:
-                with contextlib.suppress(KvError):  # The node is starting or exiting.
-                    statuses[node] = self.status(node)
+                with contextlib.suppress(KvError):  # `attach_logs` reports the error.
+                    statuses[node] = self.status(node, timeout=timeout)
         return statuses
 
     def leader(self) -> int | None:
-        """Returns the ID of the leader, or None if no leader is ready to serve."""
-        leaders = [status for status in self.statuses().values() if status.is_leader]
+        """Asks each node once. Returns the leader's ID, or None if none is ready to serve."""
+        leaders = [status for status in self.statuses(timeout=0).values() if status.is_leader]
         return max(leaders, key=lambda status: status.term).id if leaders else None
 
     def members(self) -> list[Member]:
-        """Returns the leader's member list. Raises `Unavailable` if there is no leader."""
-        leader = self.leader()
-        if leader is None:
-            raise Unavailable("the cluster has no leader")
-        return replies.members(self._query(leader, ["KV.MEMBER", "LIST"]))
+        """Waits for a leader and returns its member list."""
+        return replies.members(self._query(self.wait_for_leader(), ["KV.MEMBER", "LIST"]))
 
     def info(self, node: int) -> dict[str, str]:
         """Returns the fields of the node's `INFO` as strings."""
@@ -162,7 +150,7 @@ class ClusterView:
 
     def full_hash(self, node: int) -> StateHash:
         """Returns the state hash (`KV.HASH FULL`). The node blocks while it reads all its data."""
-        reply = self._query(node, ["KV.HASH", "FULL"], timeout=_FULL_HASH_TIMEOUT_SECONDS)
+        reply = self._query(node, ["KV.HASH", "FULL"], attempt_timeout=_FULL_HASH_ATTEMPT_SECONDS)
         return replies.state_hash(reply)
 
     def local_range(self, node: int, start: str = "", end: str = "") -> list[KeyValue]:
@@ -172,7 +160,7 @@ class ClusterView:
     def wait_for(
         self, condition: Callable[[], T | None], *, what: str, timeout: float = WAIT_SECONDS
     ) -> T:
-        """Polls `condition` until it returns a true value, and returns that value.
+        """Calls `wait_until`, and watches the processes and logs of all nodes.
 
         Raises:
             Timeout: The timeout expired. The message has `what` and the state of each node.
@@ -185,9 +173,19 @@ class ClusterView:
             return value
 
         try:
-            return wait_until(poll, what=what, timeout=timeout)
-        except Timeout as error:
-            raise Timeout(f"{error}; {self._summary()}") from error
+            return wait_until(poll, what, timeout=timeout)
+        except Exception as error:
+            self.attach_logs(error)
+            if isinstance(error, Timeout):
+                error.args = (f"{error}; {self._summary()}",)
+            raise
+
+    def attach_logs(self, error: BaseException) -> None:
+        """Adds the end of each node's log and its last query error to the notes of `error`."""
+        for node, process in self._processes.copy().items():
+            attach_logs(error, [process.spec.log])
+            if message := self._query_errors.get(node):
+                attach_note(error, f"The last query to port {process.spec.port} failed: ", message)
 
     def wait_for_exit(self, node: int, *, timeout: float = WAIT_SECONDS) -> int:
         """Waits for the node to exit and returns its exit code. Raises like `wait_for`."""
@@ -216,7 +214,7 @@ class ClusterView:
         """
 
         def converged() -> int | None:
-            statuses = self.statuses().values()
+            statuses = self.statuses(timeout=0).values()
             indexes = {index for s in statuses for index in (s.applied_index, s.last_index)}
             indexes |= {replies.mapping(s.fields["raft"])["durable_index"] for s in statuses}
             all_responded = len(statuses) >= len(self.running)
@@ -264,7 +262,7 @@ class ClusterView:
         """Returns the result of every running node, or no results."""
         try:
             return {node: query(node) for node in self.running}
-        except Unavailable:  # A node is busy, exiting or finishing a repair.
+        except Unavailable:  # A node is paused, has exited or stays silent.
             return {}
 
     def _spec(self, node: int) -> NodeSpec:
@@ -283,8 +281,8 @@ class ClusterView:
             return self._probes[node]
         client = self.node_client(
             node,
-            socket_timeout=_QUERY_TIMEOUT_SECONDS,
-            socket_connect_timeout=_QUERY_TIMEOUT_SECONDS,
+            socket_timeout=_ATTEMPT_SECONDS,
+            socket_connect_timeout=_ATTEMPT_SECONDS,
             protocol=3,
             driver_info=NO_DRIVER_INFO,
             maint_notifications_config=MaintNotificationsConfig(enabled=False),
@@ -292,23 +290,53 @@ class ClusterView:
         return self._probes.setdefault(node, client)
 
     def _query(
-        self, node: int, *commands: list[str], timeout: float = _QUERY_TIMEOUT_SECONDS
+        self,
+        node: int,
+        *commands: list[str],
+        timeout: float = WAIT_SECONDS,
+        attempt_timeout: float = _ATTEMPT_SECONDS,
     ) -> Any:
-        """Sends the commands over one connection and returns the raw reply to the last."""
-        pool = self._probe(node).connection_pool
+        """Returns the raw reply to the last command. Requires: the commands do not write."""
+
+        def attempt() -> list[Any]:
+            try:
+                return self._send(node, commands, attempt_timeout)
+            except KvError as error:
+                self._query_errors[node] = str(error)
+                raise
+
+        what = f"waiting for the reply to {commands[-1][0]}"
+        try:
+            *_, reply = wait_until(attempt, what, timeout=timeout, retry_on=_NoReplyError)
+        except Timeout as error:
+            raise Unavailable(str(error)) from error.__cause__
+        self._query_errors.pop(node, None)
+        return reply
+
+    def _send(self, node: int, commands: Iterable[list[str]], timeout: float) -> list[Any]:
+        """Sends the commands once over one connection, and returns their raw replies."""
+        pool, results = self._probe(node).connection_pool, []
+        process = self._processes.get(node)  # None while another thread adds or removes the node.
+        if process is not None and process.paused and process.running:
+            raise Unavailable(f"node {node} is paused")
         try:
             connection = pool.get_connection()
             try:
                 for command in commands:
                     connection.send_command(*command)
-                    reply = read_response(connection, timeout)
+                    results.append(read_response(connection, timeout))
             finally:
                 pool.release(connection)
         except redis.ResponseError as error:
             raise from_reply(ErrorReply.from_exception(error)) from error
         except redis.RedisError as error:
+            if process is None or not process.running:
+                raise Unavailable(f"node {node} is not running: {error}") from error
+            is_silent = isinstance(error, redis.ConnectionError | redis.TimeoutError)
+            if is_silent and not isinstance(error, redis.AuthenticationError):
+                raise _NoReplyError(f"node {node}: {error}") from error
             raise Unavailable(f"node {node}: {error}") from error
-        return reply
+        return results
 
     def _raise_on_unexpected_exit(self) -> None:
         for node, process in self._processes.items():
@@ -317,7 +345,7 @@ class ClusterView:
                 raise NodeFailed(f"node {node} failed with exit code {code}:\n{process.log_tail()}")
 
     def _summary(self) -> str:
-        statuses = self.statuses()
+        statuses = self.statuses(timeout=0)
         states = [
             f"node {node} is {status.role} in term {status.term} at index {status.applied_index}"
             + (f" ({status.message})" if status.message else "")

@@ -15,6 +15,7 @@ from pathlib import Path
 from types import MappingProxyType
 from typing import Literal
 
+from kvcluster.client import replies
 from kvcluster.client.directory import Address
 from kvcluster.errors import NodeFailed, Unavailable
 from kvcluster.native.binaries import find_binary
@@ -22,11 +23,14 @@ from kvcluster.process.node import NodeProcess, connected_node, plan_node
 from kvcluster.process.ports import ReservedPort
 from kvcluster.process.timeline import timeline_text
 from kvcluster.testing.cluster_faults import ClusterFaults
-from kvcluster.testing.cluster_view import WAIT_SECONDS
 from kvcluster.testing.disk_faults import LIBRARY, DiskFaults
 from kvcluster.testing.guard import Guard
 from kvcluster.testing.link_proxy import LinkProxy
 from kvcluster.testing.namespaces import NamespaceNetwork
+from kvcluster.testing.waiting import WAIT_SECONDS
+
+# The pytest plugin adds the logs of these clusters to a failure.
+open_clusters: list[LocalCluster] = []
 
 
 class LocalCluster(ClusterFaults):
@@ -126,6 +130,7 @@ class LocalCluster(ClusterFaults):
             raise ValueError("the cluster is already started: use restart() to restart a node")
         self._started = True
         atexit.register(self.close)
+        open_clusters.append(self)
         try:
             self._prepare()
             for node in self.ids:
@@ -142,6 +147,8 @@ class LocalCluster(ClusterFaults):
     def close(self) -> None:
         """Kills all nodes and removes temporary files. Idempotent. A no-op in a forked child."""
         atexit.unregister(self.close)
+        if self in open_clusters:
+            open_clusters.remove(self)
         if os.getpid() != self._owner_pid:
             return
         for process in self._processes.values():
@@ -168,7 +175,9 @@ class LocalCluster(ClusterFaults):
     def __enter__(self) -> LocalCluster:
         return self.start()
 
-    def __exit__(self, *exc_info: object) -> None:
+    def __exit__(self, kind: object, error: BaseException | None, trace: object) -> None:
+        if error is not None and not isinstance(error, KeyboardInterrupt):
+            self.attach_logs(error)
         self.close()
 
     def kill(self, node: int) -> None:
@@ -279,7 +288,7 @@ class LocalCluster(ClusterFaults):
         self.wait_for(
             lambda: any(
                 each.is_leader and each.commit_index >= min(last, each.last_index)
-                for each in self.statuses().values()
+                for each in self.statuses(timeout=0).values()
             ),
             what="waiting for the membership change to commit",
             timeout=timeout,
@@ -287,10 +296,13 @@ class LocalCluster(ClusterFaults):
 
     def membership_changed(self, *, joined: int | None = None, left: int | None = None) -> bool:
         """Returns whether a leader lists `joined` as a voter and no longer lists `left`."""
+        if (leader := self.leader()) is None:
+            return False
         try:
-            roles = {member.id: member.role for member in self.members()}
+            reply = self._query(leader, ["KV.MEMBER", "LIST"], timeout=0)
         except Unavailable:
             return False
+        roles = {member.id: member.role for member in replies.members(reply)}
         return (joined is None or roles.get(joined) == "voter") and left not in roles
 
     def wait_for_removal(self, node: int, *, timeout: float = WAIT_SECONDS) -> None:

@@ -6,19 +6,21 @@ pytest loads this plugin automatically, so it defers its imports until a fixture
         with kv_cluster.client() as plain:
             client = RecordedClient(kv_history, plain, process=1)
             client.set("job", "1")
-            kv_cluster.kill(kv_cluster.leader())
+            kv_cluster.kill(kv_cluster.wait_for_leader())
             assert client.get("job") == b"1"
 
 `kv_cluster.url` is one address for any Redis client, and survives the loss of any node.
 
 The marker `kv_nodes(5)` sets the cluster size, and `kv_options(...)` passes arguments to
 `LocalCluster`. A failed test saves its logs, timeline, history and seed, and reports where.
+Every failure also shows the end of the node logs of each open cluster.
 """
 
 from __future__ import annotations
 
 import random
 import re
+import sys
 from collections.abc import Callable, Generator, Iterator
 from contextlib import ExitStack
 from pathlib import Path
@@ -169,6 +171,10 @@ def kv_history(_kv_resources: _Resources) -> History:
 def pytest_runtest_makereport(
     item: pytest.Item, call: pytest.CallInfo[None]
 ) -> Generator[None, pytest.TestReport, pytest.TestReport]:
+    # Without this module, no cluster is open, and importing it would take time.
+    if call.excinfo and (module := sys.modules.get("kvcluster.testing.local_cluster")):
+        for cluster in module.open_clusters:
+            cluster.attach_logs(call.excinfo.value)
     report = yield
     resources = item.stash.get(_RESOURCES, None)
     if resources is not None and report.failed:

@@ -7,6 +7,7 @@ import sys
 from functools import partial
 from pathlib import Path
 
+from kvcluster import NodeFailed, Timeout
 from kvcluster.text.tables import table
 from tests.campaigns.compatibility.agent_frameworks import FRAMEWORKS, run_framework
 from tests.campaigns.compatibility.checks import CheckFactory, run_checks
@@ -140,7 +141,7 @@ def main() -> int:
     for name in [arguments.only] if arguments.only else names:
         try:
             section = _run(name, arguments)
-        except HarnessError as error:
+        except (HarnessError, NodeFailed, Timeout) as error:
             errors.append(f"{name} could not be run: {error}")
             continue
         sections.append(section)

@@ -16,6 +16,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from kvcluster import LocalCluster
+from kvcluster.testing.waiting import wait_until
 from tests.campaigns.compatibility.checks import CheckError
 from tests.campaigns.compatibility.juicefs_files import DIRECTORIES, Writer, differences
 from tests.campaigns.compatibility.load_balancer import haproxy
@@ -24,7 +25,7 @@ from tests.campaigns.compatibility.runner import Log
 from tests.campaigns.harness import CommandError, HarnessError
 from tests.campaigns.harness.commands import UNSHARE, python, run
 from tests.campaigns.harness.packages import install_python
-from tests.campaigns.harness.processes import Process, in_background, wait_until
+from tests.campaigns.harness.processes import Process, in_background
 from tests.campaigns.harness.servers import local_cluster
 
 _VERSION = "1.4.2"
@@ -91,7 +92,8 @@ class _Volume:
         with Process(
             self.program, *arguments, env={"JFS_SUPERVISOR": "test"}, log=self.log
         ) as fuse:
-            wait_until(path.is_mount, "the mount, which needs access to /dev/fuse")
+            what = "the mount, which needs access to /dev/fuse"
+            wait_until(path.is_mount, what, process=fuse.child, logs=[self.log])
             try:
                 yield path
             finally:
@@ -117,7 +119,7 @@ def _wait_for_progress(writers: Sequence[Writer]) -> None:
     wait_until(
         lambda: all(writer.acknowledged >= goal for writer, goal in goals.items()),
         "every writer to make progress",
-        _TIMEOUT_SECONDS,
+        timeout=_TIMEOUT_SECONDS,
     )
 
 

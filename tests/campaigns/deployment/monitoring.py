@@ -23,10 +23,11 @@ import yaml
 from kvcluster.certificates import Authority, Certificate
 from kvcluster.process.ports import ReservedPort
 from kvcluster.testing import LocalCluster
+from kvcluster.testing.waiting import wait_until
 from tests.campaigns.harness import ROOT
 from tests.campaigns.harness.commands import KVCLUSTER
 from tests.campaigns.harness.packages import unpack_debian
-from tests.campaigns.harness.processes import Process, wait_until
+from tests.campaigns.harness.processes import Process
 
 DEPLOY = ROOT / "deploy"
 VARIABLES = {"$job": "kvcluster", "$instance": ".*", "$__rate_interval": "1m", "$__range": "5m"}

@@ -10,12 +10,12 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
+from kvcluster.testing.waiting import wait_until
 from tests.campaigns.deployment.artifacts import argument_parser, find_artifact
 from tests.campaigns.deployment.docker import WHEEL_DOCKERFILE, Docker, private_docker
 from tests.campaigns.deployment.guide import Guide
 from tests.campaigns.deployment.old_artifacts import NEW_LEVEL, OLD_LEVEL, old_packages
 from tests.campaigns.harness import HarnessError
-from tests.campaigns.harness.processes import wait_until
 
 ARCHIVE = "/var/lib/kvcluster-archive"
 HOST_IMAGE = "localhost/systemd-host"

@@ -5,10 +5,10 @@ from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 
+from kvcluster.testing.waiting import wait_until
 from tests.campaigns.deployment.docker import Docker
 from tests.campaigns.harness.commands import run
 from tests.campaigns.harness.packages import fetch_conda_program
-from tests.campaigns.harness.processes import wait_until
 
 DOCKER_COMPOSE = "docker-compose=5.5.1"
 

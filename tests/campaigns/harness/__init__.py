@@ -1,8 +1,8 @@
 """The code that the campaigns, the benchmarks and the Python tests share.
 
-`commands` runs programs to completion, `processes` runs them in the background and waits for
-conditions, `servers` starts Redis or a cluster, `packages` installs third-party programs and
-libraries, and `jobs` drives job libraries during faults.
+`commands` runs programs to completion, `processes` runs them in the background, `servers` starts
+Redis or a cluster, `packages` installs third-party programs and libraries, and `jobs` drives job
+libraries during faults.
 """
 
 import tomllib
@@ -14,7 +14,7 @@ VERSION: str = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["
 
 
 class HarnessError(Exception):
-    """A program, a server or a check failed, or a timeout expired."""
+    """A program, a server or a check failed, or a command timed out."""
 
 
 class CommandError(HarnessError):

@@ -13,11 +13,8 @@ FILLER = bytes(8 << 20)
 
 
 def wait_for_pending_pops(cluster: LocalCluster, node: int, count: int) -> None:
-    cluster.wait_for(
-        lambda: int(cluster.info(node)["pending_pops"]) == count,
-        what=f"waiting for {count} pending pops on node {node}",
-        timeout=30,
-    )
+    what = f"{count} pending pops on node {node}"
+    cluster.wait_for(lambda: int(cluster.info(node)["pending_pops"]) == count, what=what)
 
 
 @contextmanager

@@ -1,4 +1,4 @@
-"""Runs programs and threads in the background, reserves ports and waits for conditions."""
+"""Runs programs and threads in the background, and reserves ports."""
 
 import os
 import signal
@@ -10,10 +10,8 @@ from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 from typing import Any, Self, TypeVar
 
-from kvcluster.cli.polling import poll
 from kvcluster.process.ports import ReservedPort
 from kvcluster.testing.guard import Guard
-from tests.campaigns.harness import HarnessError
 
 T = TypeVar("T")
 Child = TypeVar("Child", bound=subprocess.Popen[Any])
@@ -148,21 +146,3 @@ def anonymous_bytes(pid: int) -> int:
     """Returns the resident memory of the process that is not backed by a file."""
     status = Path(f"/proc/{pid}/status").read_text()
     return int(status.partition("RssAnon:")[2].split()[0]) * 1024
-
-
-def wait_until(
-    condition: Callable[[], T | None],
-    what: str,
-    timeout: float = 20,
-    interval: float = 0.01,
-    retry_on: tuple[type[Exception], ...] = (),
-) -> T:
-    """Returns the first true value of `condition`. Raises `HarnessError` on timeout."""
-    last_error = ""
-    for _ in poll(timeout, interval):
-        try:
-            if value := condition():
-                return value
-        except retry_on as error:
-            last_error = f". Last error: {error}"
-    raise HarnessError(f"timed out after {timeout:g} s waiting for {what}{last_error}")

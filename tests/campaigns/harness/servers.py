@@ -12,10 +12,11 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from kvcluster import LocalCluster
+from kvcluster.testing.waiting import WAIT_SECONDS, wait_until
 from kvcluster.text.wording import nodes
 from tests.campaigns.harness import HarnessError
 from tests.campaigns.harness.commands import run
-from tests.campaigns.harness.processes import Process, free_port, wait_until
+from tests.campaigns.harness.processes import Process, free_port
 
 
 @dataclass(frozen=True)
@@ -75,14 +76,12 @@ def redis_server(program: Path | None = None, options: Sequence[str] = ()) -> It
 
 
 def wait_until_ready(server: Process, port: int) -> None:
-    def is_ready() -> bool:
-        if (code := server.exit_code) is not None:
-            output = server.log.read_text() if server.log else ""
-            raise HarnessError(f"the server for port {port} exited with code {code}\n{output}")
-        return send_command(port, "PING").startswith(b"+PONG")
-
-    # Loading a large RDB file takes many seconds.
-    wait_until(is_ready, f"the server on port {port}", timeout=60)
+    wait_until(
+        lambda: send_command(port, "PING").startswith(b"+PONG"),
+        f"the server on port {port}",
+        process=server.child,
+        logs=[server.log] if server.log else [],
+    )
 
 
 @contextmanager
@@ -128,7 +127,7 @@ def close_connections(port: int) -> None:
 def send_command(port: int, command: str) -> bytes:
     """Returns the first bytes of the reply, or nothing if the connection fails."""
     try:
-        with socket.create_connection(("127.0.0.1", port), timeout=5) as connection:
+        with socket.create_connection(("127.0.0.1", port), timeout=WAIT_SECONDS) as connection:
             connection.sendall(f"{command}\r\n".encode())
             return connection.recv(1 << 16)
     except OSError:

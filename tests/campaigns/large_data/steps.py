@@ -11,9 +11,10 @@ from pathlib import Path
 from typing import TypeVar
 
 from kvcluster.errors import KvError
+from kvcluster.testing.waiting import wait_until
 from tests.campaigns.harness import HarnessError
 from tests.campaigns.harness.commands import KVCLUSTER
-from tests.campaigns.harness.processes import Process, in_background, wait_until
+from tests.campaigns.harness.processes import Process, in_background
 from tests.campaigns.harness.resp import Connection
 from tests.campaigns.large_data.clients import CLIENTS, Clients
 from tests.campaigns.large_data.containers import ContainedCluster, Containers
@@ -197,7 +198,8 @@ class Campaign:
             self._sample()
             return condition()
 
-        return wait_until(poll, what, self._options.timeout, _SAMPLE_SECONDS, (KvError,))
+        timeout = self._options.timeout
+        return wait_until(poll, what, timeout=timeout, interval=_SAMPLE_SECONDS, retry_on=KvError)
 
     def _sample(self) -> None:
         cluster, step = self._cluster, self.clients.step
@@ -237,11 +239,13 @@ class Campaign:
     def _catch_up(self) -> None:
         """Waits until every node serves and has applied the entries that are committed now."""
         cluster, leader = self._cluster, self._leader()
-        index = self._wait(lambda: cluster.status(leader), "the leader's status").commit_index
+        index = self._wait(
+            lambda: cluster.status(leader, timeout=0), "the leader's status"
+        ).commit_index
         self._wait(
             lambda: all(
                 status.ready and status.applied_index >= index
-                for status in map(cluster.status, self._nodes())
+                for status in (cluster.status(node, timeout=0) for node in self._nodes())
             ),
             "all nodes to catch up",
         )

@@ -8,7 +8,8 @@ import redis
 
 from kvcluster import LocalCluster, admin
 from kvcluster.client.replies import mapping
-from tests.campaigns.harness.processes import in_background, wait_until
+from kvcluster.testing.waiting import wait_until
+from tests.campaigns.harness.processes import in_background
 from tests.campaigns.upgrade.load import TIMEOUT_SECONDS
 
 _VALUE_BYTES = 1000
@@ -46,7 +47,7 @@ class Ledger:
 
     def wait_for_writes(self) -> None:
         goal = self.count + _WRITES_PER_WAIT
-        wait_until(lambda: self.count >= goal, "more writes", TIMEOUT_SECONDS)
+        wait_until(lambda: self.count >= goal, "more writes", timeout=TIMEOUT_SECONDS)
 
     @staticmethod
     def check(cluster: LocalCluster, count: int) -> None:

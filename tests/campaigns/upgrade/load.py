@@ -16,8 +16,8 @@ from typing import Any
 
 from hiredis import ReplyError
 
-from kvcluster import LocalCluster
-from kvcluster.cli.polling import poll
+from kvcluster import LocalCluster, Timeout
+from kvcluster.testing.waiting import wait_until
 from tests.campaigns.harness import HarnessError
 from tests.campaigns.harness.processes import in_background
 from tests.campaigns.harness.resp import Command, Connection
@@ -65,8 +65,9 @@ def expiry(here: Connection, other: Connection, key: str, rng: random.Random) ->
     )
     pipeline = rng.choice([[read], [read, f"COPY {key} {key}:copy", f"PERSIST {key}:copy"]])
     _run(other, write)
-    expired = any(_run(here, *pipeline)[0] is None for _ in poll(TIMEOUT_SECONDS, 0.005))
-    assert expired, f"{key} does not expire"
+    wait_until(
+        lambda: _run(here, *pipeline)[0] is None, f"the expiry of {key}", timeout=TIMEOUT_SECONDS
+    )
     elapsed_ms = 1000 * (time.monotonic() - started_at)
     assert elapsed_ms >= ttl_ms - 1, f"{write} expired after {elapsed_ms:.1f} ms"
     assert _run(other, read) == [None], f"{key} came back after it had expired"
@@ -249,11 +250,16 @@ class Load:
     def _wait_for_progress(self) -> None:
         forms = itertools.product(self._cluster.ids, FORMS)
         goal = self._completed() + Counter(dict.fromkeys([*self.rounds, *forms], _ROUNDS_PER_WAIT))
-        for _ in poll(TIMEOUT_SECONDS, 0.2):
+
+        def is_reached() -> bool:
             self._raise_errors()
-            if not (missing := goal - self._completed()):
-                return
-        raise HarnessError(f"no progress of these nodes and workloads: {sorted(missing)}")
+            return not goal - self._completed()
+
+        try:
+            wait_until(is_reached, "progress", timeout=TIMEOUT_SECONDS, interval=0.2)
+        except Timeout as error:
+            missing = sorted(goal - self._completed())
+            raise HarnessError(f"no progress of these nodes and workloads: {missing}") from error
 
     def _completed(self) -> Counter[tuple[int, str]]:
         return self.rounds + self.history.completed()

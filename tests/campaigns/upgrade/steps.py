@@ -12,10 +12,10 @@ import pytest
 from kvcluster import CommandError, LocalCluster, admin
 from kvcluster.native.binaries import find_binary
 from kvcluster.testing.chaos.storage_checks import check_alarms
+from kvcluster.testing.waiting import wait_until
 from tests.campaigns.golden import workload
 from tests.campaigns.golden.contents import connect, expected_contents, read_contents, run
 from tests.campaigns.harness.pops import stalled_worker, wait_for_pending_pops
-from tests.campaigns.harness.processes import wait_until
 from tests.campaigns.upgrade.level_raise import Ledger, raise_and_crash
 from tests.campaigns.upgrade.load import HOUR_MS, TIMEOUT_SECONDS, Load
 from tests.campaigns.upgrade.old_release import EARLIER_RELEASE, LAST_RELEASE
@@ -227,7 +227,9 @@ class Steps:
         log, what = self._cluster.log(node), f"{text} in the log of node {node}"
         earlier = log.read_text().count(text)
         self._cluster.restart(node, bin_dir=bin_dir)
-        wait_until(lambda: log.read_text().count(text) > earlier, what, TIMEOUT_SECONDS)
+        wait_until(
+            lambda: log.read_text().count(text) > earlier, what, timeout=TIMEOUT_SECONDS, logs=[log]
+        )
 
 
 def _check_agreement(cluster: LocalCluster) -> None:

@@ -70,7 +70,7 @@ def test_backup_under_load_restores_to_new_cluster(
             before = counter[0]
             info = admin.take_backup(client, file)
             after = counter[0]
-    assert backup_source(old) != old.leader(), "a follower must serve the backup"
+    assert backup_source(old) != old.wait_for_leader(), "a follower must serve the backup"
     assert verify_backup(file) == info
     assert list(tmp_path.iterdir()) == [file]
 
@@ -87,7 +87,7 @@ def test_backup_under_load_restores_to_new_cluster(
         what="the data on all nodes",
     )
     new.assert_hashes_equal()
-    clusters = [each.statuses()[1].fields["cluster_id"] for each in (old, new)]
+    clusters = [each.status(1).fields["cluster_id"] for each in (old, new)]
     assert clusters[0] != clusters[1]
 
 

@@ -17,7 +17,7 @@ from kvcluster import Client, Node, admin
 from kvcluster.admin.migration import first_start
 from kvcluster.admin.migration.first_start import LoadFailed, load_redis_files
 from kvcluster.admin.migration.redis_files import LINK_NAME
-from kvcluster.testing.cluster_view import wait_until
+from kvcluster.testing.waiting import wait_until
 from tests.py.support.redis_files import EMPTY_RDB, MODULE_RDB, resp
 
 DUMP = b"REDIS0009\x00\x06source\x04dump" + EMPTY_RDB[9:]

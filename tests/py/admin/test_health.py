@@ -18,6 +18,7 @@ from kvcluster.certificates import Authority
 from kvcluster.testing import LocalCluster
 from tests.py.support.clusters import PatientCluster, StartCluster, follower_of
 from tests.py.support.processes import kvcluster
+from tests.py.support.timing import wait_for_log
 
 HOUR = 3600
 SECRET_KEY = "customer:secret"
@@ -224,10 +225,7 @@ def test_full_cache_is_not_a_warning(cluster: LocalCluster, client: redis.Redis)
         wait_for_warnings(cluster, "quota_nearly_full")
         client.config_set("maxmemory-policy", "allkeys-lru")
         wait_for_warnings(cluster)
-        cluster.wait_for(
-            lambda: "allkeys-lru instead of noeviction" in cluster.log(1).read_text(),
-            what="a log line about the overridden flag",
-        )
+        wait_for_log(cluster, 1, "allkeys-lru instead of noeviction")
         client.config_set("maxmemory-policy", "")
 
 

@@ -23,7 +23,7 @@ from kvcluster.testing.chaos.verdict import (
     check_progress,
     is_write,
 )
-from kvcluster.testing.cluster_view import wait_until
+from kvcluster.testing.waiting import wait_until
 from tests.campaigns.harness.processes import free_port, killed_on_exit
 from tests.py.support.clusters import PatientCluster, StartCluster, background_writes, followers
 
@@ -126,12 +126,7 @@ def test_grow_and_shrink_with_leader_kill() -> None:
             cluster.kill(leader)
             cluster.wait_for_leader()
             cluster.restart(leader)
-            cluster.wait_for(
-                lambda: any(
-                    node == leader and status.leader for node, status in cluster.statuses().items()
-                ),
-                what=f"waiting until node {leader} follows",
-            )
+            cluster.wait_for(lambda: cluster.status(leader).leader, what="the old leader to follow")
             for node in (1, 2):
                 cluster.remove_node(node)
         assert cluster.ids == [3]
@@ -237,6 +232,7 @@ def test_cli_moves_a_member_only_to_where_it_listens(
         wait_until(
             lambda: admin.members(client)[2].client_address != cluster.address(3),
             what="the node to start",
+            process=node,
         )
         if flag == "peer-port":
             with pytest.raises(KvError, match=f"its peer port is {port}"):

@@ -146,11 +146,9 @@ def lose_two_disks(cluster: LocalCluster) -> None:
 
 
 def wait_for_why(cluster: LocalCluster, node: int, expected: bytes) -> None:
-    def reported() -> bool:
-        status = cluster.statuses().get(node)
-        return status is not None and expected in status.fields["message"]
-
-    cluster.wait_for(reported, what=f"KV.WHY of node {node}")
+    cluster.wait_for(
+        lambda: expected in cluster.status(node).fields["message"], what=f"KV.WHY of node {node}"
+    )
 
 
 def test_members_with_empty_disks_do_not_block_recovery(start_cluster: StartCluster) -> None:

@@ -17,6 +17,7 @@ from kvcluster.admin.archive import restore_archive
 from kvcluster.admin.archiver import Archiver
 from kvcluster.native.state import StateMachine
 from tests.py.support.clusters import PatientCluster, background_writes
+from tests.py.support.timing import wait_for_log
 
 LEVEL = "newest-feature-level"
 NEWEST = StateMachine().level
@@ -30,12 +31,7 @@ def old_cluster() -> LocalCluster:
 
 
 def wait_for_rejoin(cluster: LocalCluster, node: int) -> None:
-    cluster.wait_for(
-        lambda: any(
-            member_id == node and status.leader for member_id, status in cluster.statuses().items()
-        ),
-        what=f"waiting until node {node} has a leader",
-    )
+    cluster.wait_for(lambda: cluster.status(node).leader, what=f"a leader for node {node}")
 
 
 @pytest.mark.parametrize("order", list(itertools.permutations((1, 2, 3))), ids=str)
@@ -112,10 +108,7 @@ def test_rolling_upgrade_cannot_skip_a_release() -> None:
     ):
         cluster.wait_for_convergence()
         cluster.restart(1, **NEW)
-        cluster.wait_for(
-            lambda: "cannot skip a release" in cluster.log(1).read_text(),
-            what="waiting until node 1 refuses its peers",
-        )
+        wait_for_log(cluster, 1, "cannot skip a release")
         client.put("k", "v")
         assert not cluster.status(1).leader
         # The level does not have to be raised between the two upgrades.

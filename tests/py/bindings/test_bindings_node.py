@@ -10,7 +10,6 @@ import warnings
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack
 from pathlib import Path
-from time import monotonic
 from urllib.request import urlopen
 
 import pytest
@@ -22,17 +21,21 @@ from kvcluster.native.raft import Role
 from kvcluster.native.state import StateMachine
 from kvcluster.native.wal import Wal
 from kvcluster.process.ports import ReservedPort
+from kvcluster.testing.waiting import wait_until
 from tests.campaigns.harness.commands import capture
 from tests.py.support.clusters import ELECTION_TIMEOUT_MS
 from tests.py.support.processes import HANG_SECONDS, forked_child
 
 
 def wait_for(node: Node, condition: Callable[[], bool], what: str) -> None:
-    """Polls `condition` every 5 ms. Fails on timeout or if `node` stops."""
-    deadline = monotonic() + HANG_SECONDS
-    while not condition():
-        assert monotonic() < deadline, f"timed out waiting for {what}"
-        assert not node.wait(timeout_ms=5), f"node {node.id} has stopped"
+    """Also fails if `node` stops."""
+
+    def poll() -> bool:
+        holds = condition()
+        assert holds or not node.wait(timeout_ms=0), f"node {node.id} has stopped"
+        return holds
+
+    wait_until(poll, what, timeout=HANG_SECONDS)
 
 
 def is_leader(node: Node) -> bool:

@@ -21,8 +21,8 @@ from kvcluster.native.raft import (
     new_core,
 )
 from kvcluster.native.wal import Wal, WalOptions
-from kvcluster.testing.cluster_view import wait_until
 from kvcluster.testing.disk_faults import DiskFaults, Operation
+from kvcluster.testing.waiting import wait_until
 from tests.campaigns.harness.processes import killed_on_exit
 from tests.py.support.processes import forked_child
 

@@ -7,11 +7,11 @@ import subprocess
 import tempfile
 from collections.abc import Iterator
 from contextlib import ExitStack
+from functools import partial
 from pathlib import Path
 
 import pytest
 
-from kvcluster.cli.polling import poll
 from tests.py.support.machine import COMMAND, IS_ROOT, REMOTE, Machine, stop
 from tests.py.support.processes import HANG_SECONDS
 
@@ -55,12 +55,12 @@ def start_others(machine: Machine) -> list[subprocess.Popen[bytes]]:
 
 
 def await_three_voters(machine: Machine) -> None:
+    def serves(port: int) -> bool:
+        voters = machine.cli(f"-p {port} -a x kv.member list").split().count("voter")
+        return voters == 3 and machine.cli(f"-p {port} -a x dbsize").isdigit()
+
     for port in (6379, 6380, 6381):
-        assert any(
-            machine.cli(f"-p {port} -a x kv.member list").split().count("voter") == 3
-            and machine.cli(f"-p {port} -a x dbsize").isdigit()
-            for _ in poll(HANG_SECONDS)
-        ), machine.log()
+        machine.wait_for(partial(serves, port), f"three voters at port {port}")
 
 
 def start_alone_and_grow(machine: Machine) -> subprocess.Popen[bytes]:
@@ -74,7 +74,7 @@ def start_alone_and_grow(machine: Machine) -> subprocess.Popen[bytes]:
 
 def write_with_redis(machine: Machine, value: str, *options: str) -> None:
     server = machine.spawn(["redis-server", *options])
-    assert any(machine.cli(f"set k {value}") == "OK" for _ in poll(HANG_SECONDS))
+    machine.await_reply(f"set k {value}", "OK")
     stop(server)
 
 
@@ -162,8 +162,11 @@ def test_node_that_lost_its_volume_reports_the_reason_to_clients(
         stop(first)
         (machine.directory / setting).mkdir()
         first = machine.start(f"{LOGIN} --dir {setting}", **member(machine, 1, setting))
-        replies = (machine.cli("-a x set k v") for _ in poll(HANG_SECONDS))
-        reply = next(reply for reply in replies if "has lost its disk" in reply)
+        reply = machine.wait_for(
+            lambda: text if "has lost its disk" in (text := machine.cli("-a x set k v")) else "",
+            "the reason",
+            first,
+        )
         assert reply.startswith("LOADING")
         assert not [advice for advice in ("'peers'", "--id", "recover") if advice in reply]
 

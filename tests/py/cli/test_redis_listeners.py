@@ -13,7 +13,6 @@ import pytest
 import redis
 
 from kvcluster.certificates import Authority
-from kvcluster.cli.polling import poll
 from kvcluster.cli.redis_server.listeners import listener_flags
 from kvcluster.cli.redis_server.settings import interpret
 from kvcluster.cli.redis_server.syntax import parse_options
@@ -205,8 +204,7 @@ def test_node_with_only_a_socket_grows_through_tls_ports(machine: Machine) -> No
     join = {"KVSTORE_ID": "2", "KVSTORE_JOIN": f"{REMOTE}:7000"}
     machine.start(f"{options} --dir 2 --tls-port 7001", **peer, **join)
     login = "-p 7001 --tls --cacert ca.pem --cert node.pem --key node.key -a x"
-    assert any(machine.cli(f"{login} get k") == "v" for _ in poll(HANG_SECONDS))
-    assert any(
-        {"leader", "follower"} <= set(kvcluster(machine, "status").split())
-        for _ in poll(HANG_SECONDS)
+    machine.await_reply(f"{login} get k", "v")
+    machine.wait_for(
+        lambda: {"leader", "follower"} <= set(kvcluster(machine, "status").split()), "both roles"
     )

@@ -7,7 +7,6 @@ from pathlib import Path
 
 import pytest
 
-from kvcluster.cli.polling import poll
 from tests.py.support.machine import COMMAND, Machine, stop
 from tests.py.support.processes import HANG_SECONDS
 
@@ -37,8 +36,7 @@ def accepting(machine: Machine, password: str) -> list[int]:
 
 def await_service(machine: Machine, password: str) -> None:
     for node in NODES:
-        command = f"-p 700{node} -a {password} set k v"
-        assert any(machine.cli(command) == "OK" for _ in poll(HANG_SECONDS))
+        machine.await_reply(f"-p 700{node} -a {password} set k v", "OK")
 
 
 @pytest.mark.parametrize("level", ["2", "3"])
@@ -58,7 +56,7 @@ def test_single_node_follows_its_setting(machine: Machine, level: str) -> None:
     assert machine.cli("acl setuser default nopass") == "OK"
     stop(node)
     machine.start()
-    assert any(machine.cli("set k v") == "OK" for _ in poll(HANG_SECONDS))
+    machine.await_reply("set k v", "OK")
 
 
 @pytest.mark.parametrize("command", ["restore old --replace", "recover old --yes"])
@@ -108,8 +106,7 @@ def test_removal_survives_a_crash_without_quorum(machine: Machine) -> None:
     for node in NODES:
         start_member(machine, node, "third")
     await_service(machine, "third")
-    assert any(
-        "has 1 password besides" in machine.cli("-p 7002 -a third kv.status")
-        for _ in poll(HANG_SECONDS)
+    machine.wait_for(
+        lambda: "has 1 password besides" in machine.cli("-p 7002 -a third kv.status"), "the warning"
     )
     assert (accepting(machine, "second"), accepting(machine, "other")) == ([], [1, 2, 3])

@@ -14,7 +14,6 @@ from pathlib import Path
 import pytest
 
 from kvcluster.admin.migration.redis_files import LINK_NAME
-from kvcluster.cli.polling import poll
 from tests.py.support.machine import COMMAND, IS_ROOT, Machine, stop
 from tests.py.support.processes import HANG_SECONDS
 from tests.py.support.redis_files import resp
@@ -51,7 +50,7 @@ def kvcluster(machine: Machine, command: str) -> str:
 def on_redis(machine: Machine, options: str, command: str) -> str | None:
     """Runs Redis for one command. Returns None if it refuses to start."""
     server = machine.spawn(["redis-server", *shlex.split(options)])
-    assert any(server.poll() or machine.cli("dbsize").isdigit() for _ in poll(HANG_SECONDS))
+    machine.wait_for(lambda: server.poll() or machine.cli("dbsize").isdigit(), "Redis")
     if server.returncode:
         return None
     reply = machine.cli(command)

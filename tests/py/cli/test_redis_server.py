@@ -13,7 +13,6 @@ from pathlib import Path
 import pytest
 
 from kvcluster.certificates import Authority
-from kvcluster.cli.polling import poll
 from kvcluster.cli.redis_server.settings import TRANSLATED
 from kvcluster.native.binaries import find_binary
 from tests.py.support.machine import COMMAND, IS_ROOT, REMOTE, Machine, stop
@@ -225,7 +224,7 @@ def test_single_node_grows_to_three_with_one_restart(machine: Machine) -> None:
         return machine.cli(f"-h 192.0.2.{node} -a {'password' * 8} {command}")
 
     first, second, _ = map(start, (1, 2, 3))
-    assert any(cli(3, "kv.member list").split().count("voter") == 3 for _ in poll(HANG_SECONDS))
+    machine.wait_for(lambda: cli(3, "kv.member list").split().count("voter") == 3, "three voters")
     assert "old-container" not in cli(3, "kv.member list")
     assert "only on a single node" in cli(1, "shutdown")
     tool = [*COMMAND[:-1], "get", "k", "--nodes", f"{REMOTE}:6379", "--password-file"]
@@ -233,7 +232,7 @@ def test_single_node_grows_to_three_with_one_restart(machine: Machine) -> None:
     stop(first)
     start(1)
     stop(second)
-    assert any(cli(1, "get k") == "v" for _ in poll(HANG_SECONDS))
+    machine.wait_for(lambda: cli(1, "get k") == "v", "the value on node 1")
 
 
 def test_files_of_redis_are_loaded_at_the_first_start(machine: Machine) -> None:
@@ -286,7 +285,7 @@ def test_redis_takes_over_after_save(machine: Machine) -> None:
     assert machine.cli("", "set k v\nsave").split() == ["OK"] * 2
     stop(node)
     machine.spawn(["redis-server", "--dbfilename", "my.rdb", "--appendonly", "no"])
-    assert any(machine.cli("get k") == "v" for _ in poll(HANG_SECONDS))
+    machine.await_reply("get k", "v")
 
 
 def test_empty_dbfilename_turns_the_dump_off(machine: Machine) -> None:

@@ -13,12 +13,12 @@ import redis
 from redis.backoff import NoBackoff
 from redis.retry import Retry
 
-from kvcluster.cli.polling import poll
+from kvcluster import NodeFailed
 from kvcluster.cli.redis_server import settings
 from kvcluster.cli.redis_server.settings import ALIASES, FOR_LOADING, REFUSED, TRANSLATED
 from kvcluster.cli.redis_server.syntax import parse_file, parse_options
+from kvcluster.testing.waiting import wait_until
 from tests.campaigns.harness.processes import killed_on_exit
-from tests.py.support.processes import HANG_SECONDS
 
 
 def interpret(command: str, file: str = "") -> settings.Settings:
@@ -34,23 +34,25 @@ def settings_of_redis(directory: Path, command: str, file: str) -> dict[str, str
     with suppress(ValueError):  # If Redis starts nevertheless, the test fails either way.
         password = interpret(command, file).values.get("requirepass")
     argv = ["redis-server", "redis.conf", *shlex.split(command)]
-    with killed_on_exit(subprocess.Popen(argv, cwd=directory, stdout=subprocess.DEVNULL)) as server:
-        for _ in poll(HANG_SECONDS):
-            if server.poll() is not None:
-                return None
+    with (
+        killed_on_exit(subprocess.Popen(argv, cwd=directory, stdout=subprocess.DEVNULL)) as server,
+        redis.Redis(
+            unix_socket_path=str(socket),
+            decode_responses=True,
+            retry=Retry(NoBackoff(), 0),
+            password=password,
+        ) as client,
+        suppress(NodeFailed),
+    ):
+
+        def settings() -> dict[str, str]:
             try:
-                with redis.Redis(
-                    unix_socket_path=str(socket),
-                    decode_responses=True,
-                    retry=Retry(NoBackoff(), 0),
-                    password=password,
-                ) as client:
-                    return dict(client.config_get("*"))
-            except redis.AuthenticationError:
-                raise
-            except redis.ConnectionError:
-                continue
-    raise TimeoutError("redis-server neither started nor exited")
+                return dict(client.config_get("*"))
+            except redis.AuthenticationError as error:  # This is also a ConnectionError.
+                pytest.fail(f"Redis has another password: {error}")
+
+        return wait_until(settings, "Redis", retry_on=redis.ConnectionError, process=server)
+    return None
 
 
 @pytest.mark.parametrize(

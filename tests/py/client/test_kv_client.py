@@ -11,6 +11,7 @@ from kvcluster import LocalCluster
 from kvcluster.native.binaries import find_binary
 from kvcluster.process.node import NodeProcess, plan_node
 from kvcluster.process.ports import ReservedPort
+from kvcluster.testing.waiting import wait_until
 from tests.py.support.clusters import StartCluster
 
 WRITE_THEN_FAIL = "redis.call('INCR', 'n') return redis.error_reply(ARGV[1])"
@@ -117,8 +118,12 @@ def test_write_before_bootstrap_is_not_applied(
     targets = (("--port", str(ports[1].number)), ("--nodes", addresses))
     session = ("--client-id", "app1", "--seq", "1")
     try:
-        while "pong" not in run_client(*targets[0], "ping")[1].lower():
-            assert node.running, spec.log.read_text()
+        wait_until(
+            lambda: not node.running or "pong" in run_client(*targets[0], "ping")[1].lower(),
+            "the node to start",
+            logs=[spec.log],
+        )
+        assert node.running, spec.log.read_text()
         for args in ((*target, *extra) for target in targets for extra in ((), session)):
             code, output = run_client(*args, "--timeout-ms", "2000", "put", "k", "v")
             assert (code, output.startswith("kv_client: not applied: ")) == (3, True), output

@@ -26,6 +26,7 @@ from kvcluster.client.redis_versions import NO_DRIVER_INFO
 from kvcluster.client.retry import Policy
 from kvcluster.client.watch_state import WatchState
 from kvcluster.errors import ConnectionLost
+from kvcluster.testing.waiting import wait_until
 from tests.py.support.clusters import StartCluster
 
 
@@ -62,10 +63,7 @@ def test_poll_may_exceed_attempt_timeout(shared_cluster: LocalCluster) -> None:
 def test_nonblocking_poll_returns_received_change(kv: Client) -> None:
     with kv.watch_prefix("a:") as watch:
         kv.put("a:1", "x")
-        deadline = time.monotonic() + 30
-        while (change := watch.poll(0)) is None and time.monotonic() < deadline:
-            kv.get("a:1")  # Paces the polling loop.
-    assert change is not None
+        change = wait_until(lambda: watch.poll(0), "the change")
     assert change.key == b"a:1"
 
 
@@ -146,18 +144,9 @@ def test_progress_notification_advances_revision(kv: Client) -> None:
         kv.put("other", "1")
         revision = kv.get_versioned("other")
         assert revision is not None
-        done = threading.Event()
-
-        def read() -> None:
-            take(watch, 1)
-            done.set()
-
-        reader = threading.Thread(target=read)
+        reader = threading.Thread(target=take, args=(watch, 1))
         reader.start()
-        deadline = time.monotonic() + 30
-        while watch.revision < revision.revision and time.monotonic() < deadline:
-            done.wait(0.01)
-        assert watch.revision >= revision.revision
+        wait_until(lambda: watch.revision >= revision.revision, "the revision of the other key")
         kv.put("nothing:now", "1")
         reader.join(30)
 
@@ -282,10 +271,7 @@ def test_short_polls_leave_partitioned_node(cluster: LocalCluster) -> None:
         ):
             cluster.partition([isolated], [node for node in (1, 2, 3) if node != isolated])
             client.put("k", "1")
-            deadline = time.monotonic() + 30
-            while (change := watch.poll(0.05)) is None and time.monotonic() < deadline:
-                pass
-            assert change is not None
+            change = cluster.wait_for(lambda: watch.poll(0.05), what="the change", timeout=30)
             assert change.value == b"1"
 
 
@@ -299,12 +285,11 @@ async def test_cancelled_reads_leave_partitioned_node(
         cluster.partition([isolated], [node for node in (1, 2, 3) if node != isolated])
         await client.put("k", "1")
         change = None
-        deadline = time.monotonic() + 30
-        while change is None and time.monotonic() < deadline:
-            with contextlib.suppress(TimeoutError):
-                async with asyncio.timeout(0.2):
-                    change = await anext(watch)
-    assert change is not None
+        async with asyncio.timeout(30):
+            while change is None:
+                with contextlib.suppress(TimeoutError):
+                    async with asyncio.timeout(0.2):
+                        change = await anext(watch)
     assert change.value == b"1"
 
 

@@ -11,6 +11,7 @@ import pytest
 from kvcluster import Client, CommandError, LocalCluster
 from tests.campaigns.harness.resp import Connection
 from tests.py.support.clusters import StartCluster, wait_for_peers
+from tests.py.support.timing import wait_for_log
 
 pytestmark = pytest.mark.usefixtures("data_in_memory")
 
@@ -221,6 +222,4 @@ def test_keymiss_events_are_refused(kv: Client) -> None:
 
 def test_a_start_with_keymiss_events_only_warns(start_cluster: StartCluster) -> None:
     cluster = start_cluster(nodes=1, options={"notify-keyspace-events": "KEAm"})
-    cluster.wait_for(
-        lambda: "keymiss events are not supported" in cluster.log(1).read_text(), what="the warning"
-    )
+    wait_for_log(cluster, 1, "keymiss events are not supported")

@@ -10,6 +10,7 @@ from typing import Any
 import hiredis
 import pytest
 
+from kvcluster.testing.waiting import wait_until
 from tests.campaigns.harness.differential import replies_match
 from tests.campaigns.harness.resp import Connection
 from tests.campaigns.harness.servers import redis_server
@@ -377,14 +378,15 @@ def test_watch_detects_created_and_removed_key(
     redis_port: int,
     removal: str,
 ) -> None:
+    def is_removed() -> bool:
+        return bool(other.call(["EXISTS", "lock"]) == 0)
+
     for server, port in zip(servers, (cluster_port, redis_port), strict=True):
         server.call(["WATCH", "lock"])
         other = Server(port)
         other.call(["SET", "lock", "1"])
         other.call(removal.split())
-        deadline = time.monotonic() + 20
-        while other.call(["EXISTS", "lock"]) != 0:
-            assert time.monotonic() < deadline
+        wait_until(is_removed, "the removal of the key", timeout=20)
         other.close()
         server.call(["MULTI"])
         server.call(["SET", "lock", "2"])

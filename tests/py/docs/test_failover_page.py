@@ -3,14 +3,15 @@
 import os
 import re
 import subprocess
-import time
 from collections.abc import Iterator
+from functools import partial
 from pathlib import Path
 
 import pytest
 
 from kvcluster.native.binaries import find_binary
 from kvcluster.process.ports import ReservedPort
+from kvcluster.testing.waiting import wait_until
 from tests.py.support.clusters import ELECTION_TIMEOUT_MS
 
 TIMEOUT_SECONDS = 30
@@ -93,6 +94,16 @@ def output_matches(actual: list[str], expected: list[str]) -> bool:
     return bool(actual) and re.search(pattern, actual[-1]) is not None
 
 
+class OutputError(Exception):
+    """A command printed something other than the page shows."""
+
+
+def check_output(shell: Shell, command: str, expected: list[str]) -> bool:
+    if not output_matches(actual := shell.run(command), expected):
+        raise OutputError(f"actual: {actual}\nexpected: {expected}")
+    return True
+
+
 @pytest.mark.parametrize("leader", [1, 2, 3])
 def test_the_documented_output_is_correct_for_any_leader(
     leader: int, repository: Path, shell: Shell, ports: list[ReservedPort]
@@ -108,7 +119,6 @@ def test_the_documented_output_is_correct_for_any_leader(
                 f"until [ $(leader 1 2 3) = {leader} ]; do "
                 f"kv $(leader 1 2 3) raw KV.TRANSFER {leader}; sleep 0.1; done"
             )
-        deadline = time.monotonic() + TIMEOUT_SECONDS
-        while not output_matches(actual := shell.run(command), expected):
-            # Followers apply the last write slightly later, so retry.
-            assert time.monotonic() < deadline, f"{command}\nactual: {actual}\nexpected: {expected}"
+        # Followers apply the last write slightly later, so retry.
+        check = partial(check_output, shell, command, expected)
+        wait_until(check, command, timeout=TIMEOUT_SECONDS, retry_on=OutputError)

@@ -16,6 +16,7 @@ from kvcluster import LocalCluster
 from tests.campaigns.harness.processes import in_background
 from tests.py.support.clusters import StartCluster
 from tests.py.support.repository import ROOT
+from tests.py.support.timing import wait_for_log
 
 PAGE = ROOT / "docs" / "runbooks" / "rotating-secrets.md"
 ADD_PASSWORD, REMOVE_PASSWORD, *PEER_STEPS = re.findall(r"```bash\n(.*)\n", PAGE.read_text())
@@ -48,10 +49,9 @@ def load(cluster: LocalCluster, password: str) -> Iterator[None]:
         yield
 
 
-def wait_for_log(cluster: LocalCluster, message: str) -> None:
-    cluster.wait_for(
-        lambda: all(message in cluster.log(node).read_text() for node in cluster.ids), what=message
-    )
+def wait_for_all_logs(cluster: LocalCluster, message: str) -> None:
+    for node in cluster.ids:
+        wait_for_log(cluster, node, message)
 
 
 def send_sighup(cluster: LocalCluster) -> None:
@@ -75,13 +75,13 @@ def test_password_rotates_without_a_restart(cluster: LocalCluster, tmp_path: Pat
         established.execute_command("ACL", "SETUSER", "default", ">old")
         with load(cluster, "old"):
             subprocess.run(["bash", "-c", ADD_PASSWORD], cwd=tmp_path, check=True)
-            wait_for_log(cluster, "reloaded the password file: 2 passwords")
+            wait_for_all_logs(cluster, "reloaded the password file: 2 passwords")
         old, new = (tmp_path / "password").read_text().split()
         assert all(accepts(cluster, node, word) for node in cluster.ids for word in (old, new))
         with load(cluster, new):
             subprocess.run(["bash", "-c", REMOVE_PASSWORD], cwd=tmp_path, check=True)
             send_sighup(cluster)
-            wait_for_log(cluster, "reloaded the password file: 1 password")
+            wait_for_all_logs(cluster, "reloaded the password file: 1 password")
         assert all(accepts(cluster, node, new) for node in cluster.ids)
         assert not any(accepts(cluster, node, old) for node in cluster.ids)
         assert established.client_id() == connection_id
@@ -96,7 +96,7 @@ def test_invalid_file_keeps_the_current_password(cluster: LocalCluster, tmp_path
     ):
         subprocess.run(["bash", "-c", command], cwd=tmp_path, check=True)
         send_sighup(cluster)
-        wait_for_log(cluster, reason)
+        wait_for_all_logs(cluster, reason)
         assert [word for word in ("old", PEER_SECRET, None) if accepts(cluster, 1, word)] == ["old"]
 
 

@@ -25,12 +25,7 @@ def fill(cluster: LocalCluster, client: Client, count: int = 50) -> None:
 
 def wait_until_repaired(cluster: LocalCluster, node: int) -> None:
     """Waits until the damaged node serves again and all hashes are equal."""
-
-    def is_serving() -> bool:
-        status = cluster.statuses().get(node)  # None during startup.
-        return status is not None and status.phase == "serving"
-
-    cluster.wait_for(is_serving, what="waiting for the repair")
+    cluster.wait_for(lambda: cluster.status(node).phase == "serving", what="the repair")
     cluster.assert_hashes_equal()
 
 

@@ -8,7 +8,7 @@ import pytest
 import redis
 
 from kvcluster import LocalCluster
-from tests.py.support.clusters import StartCluster, phase
+from tests.py.support.clusters import StartCluster
 from tests.py.support.timing import BEYOND_ELECTION_MS
 
 FAST_REPLACEMENT = {"replace-lost-disk-seconds": 1}
@@ -29,7 +29,7 @@ def test_member_rejoins_after_disk_loss(start_cluster: StartCluster) -> None:
         old_dir = cluster.directory / "lost"
         cluster.data_dir(lost).rename(old_dir)
         cluster.restart(lost)
-        cluster.wait_for(lambda: phase(cluster, lost) == "serving", what="the rejoin")
+        cluster.wait_for(lambda: cluster.status(lost).phase == "serving", what="the rejoin")
         cluster.assert_hashes_equal()
         # The member votes again: it forms a majority with the leader.
         third = next(node for node in cluster.ids if node not in (lost, cluster.wait_for_leader()))
@@ -59,7 +59,7 @@ def test_first_node_does_not_become_a_second_cluster(start_cluster: StartCluster
     cluster.wait_for_convergence()
 
     def wait_for_phase(expected: str) -> None:
-        cluster.wait_for(lambda: phase(cluster, 1) == expected, what=expected)
+        cluster.wait_for(lambda: cluster.status(1).phase == expected, what=expected)
 
     def assert_fenced() -> None:
         wait_for_phase("fenced")

@@ -107,7 +107,7 @@ def test_blocked_worker_does_not_delay_return_of_other_jobs(
     for other in others:  # The worker blocks before the node can return its pops.
         cluster.pause(other)
     cluster.restart(node)
-    cluster.wait_for(lambda: node in cluster.statuses(), what="waiting for the restart")
+    cluster.status(node)  # Waits for the restart.
     with connect(cluster, node) as worker:
         worker.sendall(f"BLPOP other {timeout}\r\n".encode())
         for other in others:
@@ -365,9 +365,7 @@ def produce(cluster: LocalCluster, stop: threading.Event) -> int:
 def restart_gracefully(cluster: LocalCluster, node: int) -> None:
     assert cluster.stop(node) == 0
     cluster.restart(node)
-    cluster.wait_for(
-        lambda: (status := cluster.statuses().get(node)) and status.leader, what="the restart"
-    )
+    cluster.wait_for(lambda: cluster.status(node).leader, what="the restart")
 
 
 def test_restarts_and_transfers_neither_lose_nor_repeat_jobs(

@@ -2,7 +2,6 @@
 
 import subprocess
 import sys
-import time
 import tomllib
 from collections.abc import Callable
 from contextlib import ExitStack
@@ -11,10 +10,12 @@ from pathlib import Path
 import pytest
 
 from kvcluster import Client, LocalCluster
+from kvcluster.client.replies import NodeStatus
 from kvcluster.learn.chat.load import Load, find_violations, run_load
 from kvcluster.learn.chat.message import Gap, Message
 from kvcluster.native.binaries import find_binary
 from kvcluster.process.ports import ReservedPort
+from kvcluster.testing.waiting import wait_until
 from tests.campaigns.harness.commands import capture
 
 Deliveries = list[Message | Gap]
@@ -112,10 +113,12 @@ def test_example_configuration_elects_node_3(repository: Path, tmp_path: Path) -
             stack.callback(process.wait)
             stack.callback(process.kill)
         with Client([f"127.0.0.1:{port.number}" for port in ports], timeout=60) as client:
-            client.put("ready", "yes")
-            deadline = time.monotonic() + 60
-            while (status := client.status()).leader != 3:
-                assert time.monotonic() < deadline, status
+
+            def status_under_node_3() -> NodeStatus | None:
                 client.put("still", "waiting")
+                return status if (status := client.status()).leader == 3 else None
+
+            logs = tmp_path.glob("node*.log")
+            status = wait_until(status_under_node_3, "node 3 to lead", logs=logs)
     assert status.fields["heartbeat_ms"] == 800
     assert status.fields["election_timeout_min_ms"] == 2400

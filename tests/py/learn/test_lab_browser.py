@@ -14,8 +14,8 @@ import pytest
 from playwright.sync_api import Browser, Locator, Page, expect
 
 from kvcluster import Client, NodeStatus
+from kvcluster.testing.waiting import wait_until
 from tests.campaigns.harness.commands import KVCLUSTER, capture
-from tests.campaigns.harness.processes import wait_until
 from tests.py.support.processes import HANG_SECONDS
 from tests.py.support.repository import ROOT
 
@@ -182,9 +182,9 @@ def test_panels_match_node_statuses_after_failover(page: Page) -> None:
         return f"{lag} behind" in (page.locator("#topology").text_content() or "")
 
     assert len(node_statuses(page)) == 2
-    wait_until(table_matches_nodes, "the node table", HANG_SECONDS)
+    wait_until(table_matches_nodes, "the node table", timeout=HANG_SECONDS)
     old_commit = int(node_cell(page, old, "commit").inner_text())
-    wait_until(lag_is_shown, "the lag of the old leader", HANG_SECONDS)
+    wait_until(lag_is_shown, "the lag of the old leader", timeout=HANG_SECONDS)
 
     # The entry at one index has the same position and term in all three logs.
     expect(page.locator(f"#log-{old} .committed").first).to_be_visible()

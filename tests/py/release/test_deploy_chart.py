@@ -18,7 +18,7 @@ import yaml
 from kvcluster import Client, admin
 from kvcluster.native.binaries import find_binary
 from kvcluster.process.ports import ReservedPort
-from kvcluster.testing.cluster_view import wait_until
+from kvcluster.testing.waiting import wait_until
 from tests.py.support.processes import HANG_SECONDS
 from tests.py.support.repository import ROOT
 
@@ -76,12 +76,7 @@ class Pods:
         self.processes[pod].wait()
 
     def wait(self, condition: Callable[[], bool], what: str) -> None:
-        def holds() -> bool:
-            with suppress(redis.RedisError):
-                return condition()
-            return False
-
-        wait_until(holds, what=what)
+        wait_until(condition, what, retry_on=redis.RedisError)
 
     def wait_for_voters(self, count: int) -> None:
         self.wait(lambda: self.voters() == list(range(1, count + 1)), f"{count} voters")

@@ -16,7 +16,7 @@ import yaml
 from kvcluster import LocalCluster
 from kvcluster.native.binaries import find_binary
 from kvcluster.testing import Authority
-from kvcluster.testing.cluster_view import wait_until
+from kvcluster.testing.waiting import wait_until
 from tests.campaigns.harness.processes import killed_on_exit
 
 
@@ -97,7 +97,7 @@ def test_health_check_passes_only_for_responsive_node(
 
     assert check() == 1
     with killed_on_exit(subprocess.Popen(command, cwd=tmp_path, env=environment)) as node:
-        wait_until(lambda: check() == 0, what="a healthy node")
+        wait_until(lambda: check() == 0, what="a healthy node", process=node)
         node.send_signal(signal.SIGSTOP)
         os.waitpid(node.pid, os.WUNTRACED)
         assert check() == 1

@@ -5,15 +5,17 @@ import signal
 import socket
 import subprocess
 import tarfile
+from functools import partial
 from pathlib import Path
 
 import pytest
 
 from kvcluster.native.binaries import find_binary
 from kvcluster.process.ports import ReservedPort
+from kvcluster.testing.waiting import wait_until
 from tests.campaigns.harness.commands import capture
 from tests.campaigns.harness.processes import killed_on_exit
-from tests.py.support.clusters import StartCluster, phase
+from tests.py.support.clusters import StartCluster
 
 EXIT_USAGE = 2
 EXIT_STORAGE = 3
@@ -142,8 +144,8 @@ def test_sigterm_during_startup_exits_cleanly(tmp_path: Path) -> None:
         str(log),
     ]
     with killed_on_exit(subprocess.Popen(command, cwd=tmp_path)) as node:
-        while not is_signal_blocked(node.pid, signal.SIGTERM):
-            assert node.poll() is None
+        is_blocked = partial(is_signal_blocked, node.pid, signal.SIGTERM)
+        wait_until(is_blocked, "the node to block SIGTERM", process=node)
         node.terminate()
         assert node.wait(timeout=10) == 0
 
@@ -186,8 +188,7 @@ def test_wiped_node_is_rejected_if_replacement_is_disabled(
         )
         client.put("k", "w")
         assert client.get("k") == b"w"
-    reported = cluster.wait_for(lambda: phase(cluster, wiped), what="the wiped node's status")
-    assert reported == "bootstrapping"
+    assert cluster.status(wiped).phase == "bootstrapping"
 
 
 def test_mid_log_corruption_fails_without_truncation(

@@ -8,7 +8,7 @@ import signal
 import socket
 import ssl
 import subprocess
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import Any
@@ -24,8 +24,8 @@ from kvcluster.asyncio import Client as AsyncClient
 from kvcluster.certificates import Authority, Certificate
 from kvcluster.native.binaries import find_binary
 from kvcluster.process.ports import ReservedPort
+from kvcluster.testing.waiting import wait_until
 from tests.campaigns.harness.commands import capture
-from tests.campaigns.harness.processes import wait_until
 from tests.py.support.both_clients import both_clients, maybe_await, using
 from tests.py.support.clusters import PatientCluster, StartCluster
 from tests.py.support.processes import kvcluster
@@ -89,6 +89,9 @@ class SingleNode:
                 assert self._process.wait(30) == 0
             finally:
                 self._process.kill()
+
+    def wait_for(self, condition: Callable[[], bool], what: str) -> None:
+        wait_until(condition, what, process=self._process, logs=[self.log])
 
     def logged(self, text: str) -> bool:
         return text in self.log.read_text()
@@ -365,7 +368,7 @@ def test_mutual_tls_requires_trusted_client_certificate(
             == "v\n"
         )
         assert "--cert and --key" in kv_client(*port, "get", "k").stderr
-        wait_until(lambda: node.logged("sent no certificate"), "the log message")
+        node.wait_for(lambda: node.logged("sent no certificate"), "the log message")
         rejected = kv_client(*port, "--cert", untrusted.file, "--key", untrusted.key, "get", "k")
         assert "rejected the client certificate" in rejected.stderr
         with pytest.raises(Unavailable, match="certificate"):
@@ -435,18 +438,18 @@ def test_certificate_reload_without_restart(tmp_path: Path, authority: Authority
         original = active.file.read_bytes()
         active.file.write_bytes(authority.issue("other").file.read_bytes())  # Mismatches the key.
         node.send_sighup()
-        wait_until(lambda: node.logged("keeping the current one"), "the log message")
+        node.wait_for(lambda: node.logged("keeping the current one"), "the log message")
         assert node.logged("the key does not match the certificate")
         assert node.serial(authority) == first
 
         active.file.write_bytes(original)
         authority.issue("renewed")
         node.send_sighup()
-        wait_until(lambda: node.serial(authority) != first, "the new certificate")
+        node.wait_for(lambda: node.serial(authority) != first, "the new certificate")
         second = node.serial(authority)
 
         authority.issue("renewed")  # The node also reloads without SIGHUP.
-        wait_until(lambda: node.serial(authority) != second, "the newest certificate")
+        node.wait_for(lambda: node.serial(authority) != second, "the newest certificate")
         assert client.get("k") == b"v"  # The existing connection still works.
 
 

@@ -10,7 +10,7 @@ import pytest
 import redis
 
 from kvcluster import Client, CommandError, LocalCluster
-from tests.py.support.clusters import CALL_SECONDS, StartCluster, phase
+from tests.py.support.clusters import CALL_SECONDS, StartCluster
 from tests.py.support.processes import run_tool
 
 APP_RULES = ("on", ">secret", "~app:*", "+@all", "-@dangerous")
@@ -197,7 +197,9 @@ def test_users_survive_failover_disk_loss_and_restart(start_cluster: StartCluste
         # The node restarts with an empty directory and receives a snapshot.
         cluster.data_dir(leader).rename(cluster.directory / "lost")
         cluster.restart(leader)
-        cluster.wait_for(lambda: phase(cluster, leader) == "serving", what="the node to rejoin")
+        cluster.wait_for(
+            lambda: cluster.status(leader).phase == "serving", what="the node to rejoin"
+        )
     cluster.assert_hashes_equal()
     storage = cluster.status(leader).fields["storage"]
     assert isinstance(storage, dict)

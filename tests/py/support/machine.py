@@ -4,12 +4,15 @@ import os
 import shlex
 import subprocess
 import sys
+from collections.abc import Callable
 from contextlib import ExitStack
 from pathlib import Path
+from typing import TypeVar
 
-from kvcluster.cli.polling import poll
+from kvcluster.testing.waiting import wait_until
 from tests.py.support.processes import HANG_SECONDS
 
+T = TypeVar("T")
 COMMAND = [sys.executable, "-m", "kvcluster", "redis-server"]
 REMOTE = "192.0.2.1"  # An address of the namespace that is not a loopback address.
 IS_ROOT = os.geteuid() == 0
@@ -49,18 +52,29 @@ class Machine:
     def start(self, arguments: str = "", stdin: str = "", **env: str) -> subprocess.Popen[bytes]:
         started = self.log().count(" ready: ")
         node = self.spawn([*COMMAND, *shlex.split(arguments)], stdin, **env)
-        for _ in poll(HANG_SECONDS):
-            assert node.poll() is None, self.log()
-            if self.log().count(" ready: ") > started:
-                return node
-        raise TimeoutError(self.log())
+        self.wait_for(lambda: self.log().count(" ready: ") > started, "the start", node)
+        return node
 
     def log(self) -> str:
         file = self.directory / "log"
         return file.read_text() if file.exists() else ""
 
+    def wait_for(
+        self,
+        condition: Callable[[], T | None],
+        what: str,
+        process: subprocess.Popen[bytes] | None = None,
+    ) -> T:
+        logs = [self.directory / "log"]
+        return wait_until(  # Most conditions start a program, so the interval is longer.
+            condition, what, timeout=HANG_SECONDS, interval=0.02, process=process, logs=logs
+        )
+
     def await_log(self, text: str) -> None:
-        assert any(text in self.log() for _ in poll(HANG_SECONDS)), self.log()
+        self.wait_for(lambda: text in self.log(), f"{text!r} in the log")
+
+    def await_reply(self, command: str, reply: str) -> None:
+        self.wait_for(lambda: self.cli(command) == reply, f"{reply!r} in reply to {command}")
 
     def run(self, *argv: str, stdin: str = "") -> str:
         return subprocess.run(

@@ -6,7 +6,6 @@ import os
 import select
 import subprocess
 import termios
-import time
 from collections.abc import Callable, Sequence
 from functools import cached_property
 from types import TracebackType
@@ -14,6 +13,8 @@ from typing import Any
 
 import pyte
 
+from kvcluster import Timeout
+from kvcluster.testing.waiting import wait_until
 from tests.py.support.processes import HANG_SECONDS
 
 ROWS = 24
@@ -87,9 +88,9 @@ class Terminal:
             self._stream.feed(os.read(self._master_fd, _READ_BYTES))
             vars(self).pop("lines", None)
 
-    def wait(self, condition: Callable[[], object], *, seconds: float = HANG_SECONDS) -> None:
+    def wait(self, condition: Callable[[], object]) -> None:
         """Refreshes the screen until the condition is true."""
-        wait([self], condition, seconds=seconds)
+        wait([self], condition)
 
     def wait_for_exit(self) -> int:
         """Waits for the process to exit, reads its remaining output, and returns the exit code."""
@@ -112,15 +113,20 @@ class Terminal:
         os.close(self._master_fd)
 
 
-def wait(
-    terminals: Sequence[Terminal], condition: Callable[[], object], *, seconds: float = HANG_SECONDS
-) -> None:
+def wait(terminals: Sequence[Terminal], condition: Callable[[], object]) -> None:
     """Refreshes all screens until the condition is true."""
-    deadline = time.monotonic() + seconds
-    while not condition():
-        if time.monotonic() > deadline:
-            screens = "\n---\n".join("\n".join(terminal.lines[-ROWS:]) for terminal in terminals)
-            raise AssertionError(f"timed out after {seconds} s. Screens:\n{screens}")
+
+    def poll() -> bool:
+        if condition():
+            return True
         select.select([terminal._master_fd for terminal in terminals], [], [], _POLL_SECONDS)
         for terminal in terminals:
             terminal.refresh()
+        return False
+
+    try:
+        wait_until(poll, "the expected screen", timeout=HANG_SECONDS, interval=0)
+    except Timeout as error:
+        for terminal in terminals:
+            error.add_note("\n".join(["The screen:", *terminal.lines[-ROWS:]]))
+        raise

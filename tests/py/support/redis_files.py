@@ -1,9 +1,8 @@
 """Small files and streams in the formats of Redis."""
 
-import time
-
 import redis
 
+from kvcluster.testing.waiting import wait_until
 from tests.campaigns.harness.resp import pack
 
 EMPTY_RDB = b"REDIS0009\xff" + bytes(8)  # A checksum of 0 is not verified.
@@ -18,6 +17,4 @@ def resp(commands: str) -> bytes:
 def rewrite_aof(server: redis.Redis) -> None:
     """Makes the current data the base of the append-only file."""
     server.bgrewriteaof()
-    deadline = time.monotonic() + 60
-    while server.info("persistence")["aof_rewrite_in_progress"]:
-        assert time.monotonic() < deadline
+    wait_until(lambda: not server.info("persistence")["aof_rewrite_in_progress"], "the rewrite")

@@ -15,6 +15,7 @@ import pytest
 from kvcluster.errors import NodeFailed
 from kvcluster.native.binaries import find_library
 from kvcluster.testing.disk_faults import LIBRARY, DiskFaults, Operation, When
+from kvcluster.testing.waiting import wait_until
 
 # Opens two files, then evaluates each input line and prints the result as JSON.
 SCRIPT = """
@@ -240,8 +241,9 @@ def test_hung_sync_returns_when_healed(faults: DiskFaults, victim: Victim) -> No
     assert victim.evaluate("os.write(fd, b'1')") == 1
     before = faults.counters().by_kind[Operation.SYNC]
     victim.send("os.fsync(fd)")
-    while faults.counters().by_kind[Operation.SYNC] == before:
-        assert victim.process.poll() is None
+    wait_until(
+        lambda: faults.counters().by_kind[Operation.SYNC] > before, "a sync", process=victim.process
+    )
     faults.heal()
     assert victim.receive() is None
 

@@ -7,15 +7,14 @@ from typing import Any
 
 import pytest
 
-from kvcluster import Client, LocalCluster
+from kvcluster import Client, LocalCluster, Unavailable
 from kvcluster.client.directory import Address
 from kvcluster.client.retry import NO_REPLY
-from kvcluster.errors import KvError
 from kvcluster.process.node import NodeProcess
 from kvcluster.process.sockets import has_socket, socket_inode
-from kvcluster.testing.cluster_view import wait_until
 from kvcluster.testing.link_faults import NO_FAULTS, Channel, LinkQuality
 from kvcluster.testing.link_proxy import LinkProxy
+from kvcluster.testing.waiting import wait_until
 from tests.py.support.clusters import StartCluster, follower_of
 from tests.py.support.processes import forked_child
 from tests.py.support.timing import BEYOND_ELECTION_MS, SHORT_ELECTION_MS
@@ -167,15 +166,12 @@ def test_connection_made_during_a_slow_launch_is_attributed(
     cluster: LocalCluster, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def has_found_leader_or_timed_out() -> bool:
-        try:
-            status = cluster.status(node)
-        except KvError:  # The node does not listen yet.
-            return False
+        status = cluster.status(node)
         return bool(status.leader) or "candidate" in status.role
 
     def launch_slowly(*args: Any, **options: Any) -> NodeProcess:
         process = NodeProcess(*args, **options)
-        wait_until(has_found_leader_or_timed_out, what="the first connection attempts")
+        wait_until(has_found_leader_or_timed_out, "the first connections", retry_on=Unavailable)
         launched.append(time.monotonic())
         return process
 

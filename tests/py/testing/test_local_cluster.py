@@ -10,8 +10,8 @@ from pathlib import Path
 import pytest
 
 from kvcluster import Client, LocalCluster, NodeFailed, Unavailable
-from kvcluster.testing.cluster_view import wait_until
 from kvcluster.testing.guard import Guard
+from kvcluster.testing.waiting import wait_until
 from tests.py.support.clusters import StartCluster
 from tests.py.support.timing import wait_for_log
 

@@ -36,6 +36,7 @@ def test_failure_saves_artifacts_and_prints_path(pytester: pytest.Pytester) -> N
     directories = list((pytester.path / "kept").iterdir())
     assert len(directories) == 1
     assert str(directories[0]) in result.stdout.str()
+    result.stdout.fnmatch_lines([f"E*The end of */node-{node}.log:" for node in (1, 2, 3)])
     files = {
         str(file.relative_to(directories[0]))
         for file in directories[0].rglob("*")

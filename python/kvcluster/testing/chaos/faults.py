@@ -230,7 +230,7 @@ class Injector:
     def _corrupt_file(self, fault: Fault, node: int) -> InjectedFault | None:
         """Flips a bit in a file of the node, provided that healthy peers can repair it."""
         cluster = self._cluster
-        statuses = cluster.statuses().values()
+        statuses = cluster.statuses(timeout=0).values()
         healthy = len(statuses) == len(cluster.ids) and all(
             status.phase == "serving" and status.leader != 0 for status in statuses
         )

@@ -190,7 +190,7 @@ def _check_recovery(cluster: LocalCluster, injector: Injector, workload: Workloa
 
 def _wait_for_all(cluster: LocalCluster) -> None:
     cluster.wait_for(
-        lambda: len(cluster.statuses()) == len(cluster.ids),
+        lambda: len(cluster.statuses(timeout=0)) == len(cluster.ids),
         what="waiting for all nodes to respond",
         timeout=_RECOVERY_TIMEOUT_SECONDS,
     )

@@ -5,8 +5,9 @@ import sys
 import celery
 import redis
 
+from kvcluster.testing.waiting import wait_until
 from tests.campaigns.compatibility.balanced.rounds import TIMEOUT_SECONDS, URL, rounds
-from tests.campaigns.harness.processes import Process, wait_until
+from tests.campaigns.harness.processes import Process
 
 WORKERS = ["a@test", "b@test"]
 TASKS = 20
@@ -35,7 +36,7 @@ def responding_workers() -> list[str]:
 
 
 def check(round_number: int) -> None:
-    wait_until(lambda: responding_workers() == WORKERS, "both workers", TIMEOUT_SECONDS)
+    wait_until(lambda: responding_workers() == WORKERS, "both workers", timeout=TIMEOUT_SECONDS)
     numbers = range(round_number, round_number + TASKS)
     result = celery.chord([double.s(number) for number in numbers])(collect.s())
     assert result.get(TIMEOUT_SECONDS) == [2 * number for number in numbers]

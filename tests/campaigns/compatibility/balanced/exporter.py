@@ -12,8 +12,9 @@ from urllib.request import ProxyHandler, build_opener
 import redis
 
 from kvcluster.process.ports import ReservedPort
+from kvcluster.testing.waiting import wait_until
 from tests.campaigns.compatibility.balanced.rounds import NODES, PORT, TIMEOUT_SECONDS, URL, rounds
-from tests.campaigns.harness.processes import Process, wait_until
+from tests.campaigns.harness.processes import Process
 
 EXPORTER = Path(sys.argv[2])
 DASHBOARD = EXPORTER.parent / "contrib" / "grafana_prometheus_redis_dashboard.json"
@@ -73,8 +74,10 @@ def check(samples: dict[str, float], round_number: int) -> None:
 def main() -> None:
     port = ReservedPort()
     address = f"127.0.0.1:{port.number}"
-    with Process(EXPORTER, f"-redis.addr={URL}", f"-web.listen-address={address}"):
-        wait_until(lambda: scrape(address), "the exporter", TIMEOUT_SECONDS)
+    with Process(EXPORTER, f"-redis.addr={URL}", f"-web.listen-address={address}") as exporter:
+        wait_until(
+            lambda: scrape(address), "the exporter", timeout=TIMEOUT_SECONDS, process=exporter.child
+        )
         for round_number in rounds():
             generate_traffic(round_number)
             # Each scrape opens a connection, which goes to the next node.

@@ -5,8 +5,8 @@ from functools import partial
 import redis
 from redis.cache import CacheConfig
 
+from kvcluster.testing.waiting import wait_until
 from tests.campaigns.compatibility.balanced.rounds import NODES, PORT, TIMEOUT_SECONDS, rounds
-from tests.campaigns.harness.processes import wait_until
 
 KEYS = [f"key:{number}" for number in range(20)]
 
@@ -30,7 +30,9 @@ def main() -> None:
             writer.mset(dict.fromkeys(KEYS, value))
             for reader in readers:
                 wait_until(
-                    partial(reads, reader, value), f"{value!r} in the cache", TIMEOUT_SECONDS
+                    partial(reads, reader, value),
+                    f"{value!r} in the cache",
+                    timeout=TIMEOUT_SECONDS,
                 )
                 before = get_calls(reader)
                 assert reads(reader, value)

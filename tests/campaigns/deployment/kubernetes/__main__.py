@@ -5,6 +5,7 @@ import tempfile
 import time
 from pathlib import Path
 
+from kvcluster import Timeout
 from tests.campaigns.deployment.artifacts import IMAGE, argument_parser, find_artifact
 from tests.campaigns.deployment.docker import base_archive, private_docker
 from tests.campaigns.deployment.kubernetes.cluster import (
@@ -103,7 +104,7 @@ def main() -> None:
             for name in options.steps:
                 print(time.strftime("%T"), name.replace("_", " "))
                 steps[name](Release(node, "kvcluster"))
-        except (HarnessError, AssertionError):
+        except (HarnessError, Timeout, AssertionError):
             logs = "kubectl logs --prefix --ignore-errors -l app.kubernetes.io/name"
             print(node.shell(f"kubectl get pods; kubectl events | tail -20; {logs}"))
             raise

@@ -4,10 +4,10 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
+from kvcluster.testing.waiting import wait_until
 from tests.campaigns.deployment.artifacts import IMAGE
 from tests.campaigns.deployment.kubernetes.cluster import Kubernetes
 from tests.campaigns.harness import ROOT, CommandError
-from tests.campaigns.harness.processes import wait_until
 
 CHART = ROOT / "deploy" / "helm" / "kvcluster"
 VALUES = Path(__file__).with_name("values.yaml")
@@ -20,7 +20,7 @@ MAX_WRITE_GAP_SECONDS = 15
 
 def eventually(condition: Callable[[], object], what: str) -> None:
     """Waits until `condition` succeeds with a true value."""
-    wait_until(condition, what, timeout=300, interval=2, retry_on=(CommandError,))
+    wait_until(condition, what, timeout=300, interval=2, retry_on=CommandError)
 
 
 class Release:

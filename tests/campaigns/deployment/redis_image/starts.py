@@ -3,9 +3,9 @@
 import re
 import time
 
+from kvcluster.testing.waiting import wait_until
 from tests.campaigns.deployment.artifacts import IMAGE
 from tests.campaigns.deployment.terminal import Terminal
-from tests.campaigns.harness.processes import wait_until
 
 REDIS_IMAGE = "localhost/redis:debian"
 PID = "$(docker inspect --format '{{.State.Pid}}' node)"

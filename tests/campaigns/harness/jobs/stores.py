@@ -17,8 +17,9 @@ from redis.retry import Retry
 from kvcluster.native.binaries import find_binary
 from kvcluster.testing.guard import Guard
 from kvcluster.testing.namespaces import NamespaceNetwork
+from kvcluster.testing.waiting import wait_until
 from tests.campaigns.harness import HarnessError
-from tests.campaigns.harness.processes import Process, wait_until
+from tests.campaigns.harness.processes import Process
 from tests.campaigns.harness.servers import redis_command
 
 SERVICE = "mymaster"
