@@ -17,6 +17,9 @@ FORBIDDEN_IN_TESTS = {
     "wait for a condition instead of sleeping": re.compile(
         r"\b(?:u|nano)?sleep\(|\bsleep_(?:for|until)\(|import .*\bsleep\b"
     ),
+    "poll with kvcluster.testing.wait_until": re.compile(
+        r"\b(?:while|and|assert) (?:time\.)?monotonic\(\) < deadline|\S +for _ in poll\("
+    ),
 }
 
 
