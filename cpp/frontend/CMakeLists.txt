@@ -3,17 +3,22 @@ kv_layer(frontend
     acl/access_control.cpp
     acl/access_log.cpp
     acl/access_text.cpp
-    acl/authorization.cpp
     acl/password_history.cpp
+    admin/backup_commands.cpp
+    admin/client_queries.cpp
+    admin/config_commands.cpp
+    admin/kv_commands.cpp
+    admin/members_commands.cpp
+    admin/peer_queries.cpp
+    admin/save_commands.cpp
+    admin/stats_commands.cpp
+    admin/topology_commands.cpp
+    admin/upgrade_commands.cpp
     blocking/blocked_command.cpp
     blocking/blocked_read.cpp
     blocking/blocked_write.cpp
     blocking/key_waits.cpp
-    blocking/pop_delivery.cpp
-    blocking/pop_ledger.cpp
     blocking/pop_turns.cpp
-    catch_up.cpp
-    client_registry.cpp
     clients/client_eviction.cpp
     clients/client_log.cpp
     clients/clients.cpp
@@ -23,61 +28,59 @@ kv_layer(frontend
     clients/subscribers.cpp
     clients/waiting_clients.cpp
     commands/acl_commands.cpp
-    commands/backup_commands.cpp
+    commands/authorization.cpp
     commands/client_commands.cpp
     commands/command_docs.cpp
-    commands/config_commands.cpp
     commands/connection_commands.cpp
     commands/data_commands.cpp
     commands/help_command.cpp
     commands/introspection_commands.cpp
-    commands/kv_commands.cpp
     commands/local_commands.cpp
-    commands/members_commands.cpp
-    commands/members_view.cpp
     commands/pubsub_commands.cpp
-    commands/save_commands.cpp
-    commands/stats_commands.cpp
-    commands/topology_commands.cpp
+    commands/subscriber.cpp
+    commands/tracking.cpp
     commands/tracking_commands.cpp
     commands/transaction_commands.cpp
-    commands/upgrade_commands.cpp
     commands/wait_commands.cpp
+    commands/watch_commands.cpp
     connection/command_pipeline.cpp
     connection/connection.cpp
     connection/flow_control.cpp
     connection/login.cpp
-    connection/request_submitter.cpp
+    connection/watcher.cpp
+    handler/local_command.cpp
     hash_slot.cpp
+    listeners/key_watches.cpp
+    listeners/master_switch.cpp
+    listeners/subscriber_counts.cpp
+    listeners/subscriptions.cpp
     local_limits.cpp
     local_node.cpp
-    presence/client_queries.cpp
-    presence/peer_queries.cpp
     presence/presence.cpp
-    pubsub/master_switch.cpp
-    pubsub/subscriber.cpp
-    pubsub/subscriber_counts.cpp
-    pubsub/subscriptions.cpp
     reply/client_errors.cpp
     reply/reply_queue.cpp
-    stats/command_recorder.cpp
+    reply/usage_errors.cpp
+    reports/health_checks.cpp
+    reports/info_text.cpp
+    reports/member_report.cpp
+    reports/members_view.cpp
+    reports/memory_report.cpp
+    reports/metric_table.cpp
+    reports/setting_checks.cpp
+    reports/status_json.cpp
+    request/catch_up.cpp
+    request/command_recorder.cpp
+    request/pop_delivery.cpp
+    request/pop_ledger.cpp
+    request/request_submitter.cpp
+    state/client_registry.cpp
+    state/transaction.cpp
     stats/command_stats.cpp
-    stats/health_checks.cpp
-    stats/info_text.cpp
     stats/latency_events.cpp
     stats/latency_histogram.cpp
     stats/limit_hits.cpp
-    stats/member_report.cpp
-    stats/memory_report.cpp
-    stats/metric_table.cpp
     stats/redacted_command.cpp
-    stats/setting_checks.cpp
     stats/slow_log.cpp
     stats/stats_sampler.cpp
-    stats/status_json.cpp
-    transaction.cpp
-    watch/key_watches.cpp
-    watch/tracking.cpp
-    watch/watcher.cpp
   DEPENDS base raft kv replica wire settings node absl::flat_hash_map
   PRIVATE_DEPENDS fmt::fmt nlohmann_json::nlohmann_json OpenSSL::Crypto kvcluster::version)

@@ -10,7 +10,7 @@
 
 #include "base/ids.hpp"
 #include "base/time.hpp"
-#include "frontend/stats/process_usage.hpp"
+#include "frontend/process_usage.hpp"
 #include "kv/machine/state_machine.hpp"
 #include "kv/meter.hpp"
 #include "node/checkpoint/backups.hpp"

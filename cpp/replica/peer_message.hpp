@@ -186,7 +186,7 @@ struct PresenceRequest {
     kHeartbeat = 0,  // repeats the last sequence number; see docs/internals/format.md for `body`
     kReset = 1,      // discards the sender's subscriber counts
     kUpdate = 2,     // `body` has subscriber counts
-    kQuery = 3,      // see frontend/presence/peer_queries.hpp for `body`
+    kQuery = 3,      // see frontend/admin/peer_queries.hpp for `body`
   };
   std::uint64_t sequence = 0;
   Kind kind = Kind::kHeartbeat;

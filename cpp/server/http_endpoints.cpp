@@ -3,7 +3,7 @@
 #include <nlohmann/json.hpp>
 #include <status_page.hpp>
 
-#include "frontend/stats/status_json.hpp"
+#include "frontend/reports/status_json.hpp"
 #include "server/metrics.hpp"
 
 namespace kvcluster::server {

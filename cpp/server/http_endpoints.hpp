@@ -2,7 +2,7 @@
 #pragma once
 
 #include "base/bytes.hpp"
-#include "frontend/parts.hpp"
+#include "frontend/handler/parts.hpp"
 #include "server/http_server.hpp"
 
 namespace kvcluster::server {

@@ -5,8 +5,8 @@
 #include <limits>
 #include <optional>
 
-#include "frontend/stats/health_checks.hpp"
-#include "frontend/stats/metric_table.hpp"
+#include "frontend/reports/health_checks.hpp"
+#include "frontend/reports/metric_table.hpp"
 
 namespace kvcluster::server {
 namespace {

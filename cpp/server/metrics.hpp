@@ -1,9 +1,9 @@
-// The metrics of a node (frontend/stats/metric_table.hpp) in Prometheus's text format.
+// The metrics of a node (frontend/reports/metric_table.hpp) in Prometheus's text format.
 #pragma once
 
 #include <string>
 
-#include "frontend/parts.hpp"
+#include "frontend/handler/parts.hpp"
 
 namespace kvcluster::server {
 

@@ -1,7 +1,7 @@
 // Asks the operating system about this process.
 #pragma once
 
-#include "frontend/stats/process_usage.hpp"
+#include "frontend/process_usage.hpp"
 
 namespace kvcluster::server {
 

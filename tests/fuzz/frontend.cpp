@@ -93,7 +93,7 @@ class FuzzConnection {
 
   FakeNodeView view_;
   replica::ChangeRing ring_{4096};
-  Parts parts_{view_};
+  Parts parts_{view_, kPartsCallbacks};
   Bytes input_;
   wire::OutputBuffer output_;
   std::optional<Connection> connection_;

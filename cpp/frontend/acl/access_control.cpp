@@ -9,7 +9,6 @@
 
 #include "base/check.hpp"
 #include "base/digest.hpp"
-#include "frontend/commands/command_docs.hpp"
 #include "settings/secret_file.hpp"
 
 namespace kvcluster::frontend {
@@ -90,10 +89,10 @@ AccessControl::Permissions AccessControl::permissions_for(BytesView name) {
   KV_CHECK(user != nullptr, "an authenticated user must exist");
   auto found = permissions_.find(name);
   if (found == permissions_.end()) {
-    found = permissions_
-                .emplace(name, std::make_shared<const kv::UserPermissions>(user->selectors,
-                                                                           all_commands()))
-                .first;
+    found =
+        permissions_
+            .emplace(name, std::make_shared<const kv::UserPermissions>(user->selectors, commands_))
+            .first;
   }
   const bool unrestricted = found->second->is_unrestricted() && name == kv::kDefaultUser;
   return unrestricted ? nullptr : found->second;

@@ -10,6 +10,7 @@
 #include <optional>
 #include <set>
 #include <utility>
+#include <vector>
 
 #include "base/bytes.hpp"
 #include "kv/commands/acl/user_permissions.hpp"
@@ -24,8 +25,9 @@ class AccessControl {
  public:
   using Permissions = std::shared_ptr<const kv::UserPermissions>;
 
-  // `options` must outlive this object.
-  explicit AccessControl(const settings::NodeOptions& options) : options_(options) {}
+  // `options` must outlive this object. `commands` are all local and data commands.
+  AccessControl(const settings::NodeOptions& options, std::vector<const kv::Command*> commands)
+      : options_(options), commands_(std::move(commands)) {}
 
   // Loads the users from `state`, or keeps the current users if `state` is nullptr. Must be called
   // before any other method. Cheap if the users are unchanged.
@@ -62,6 +64,7 @@ class AccessControl {
   void update_default_user();
 
   const settings::NodeOptions& options_;
+  const std::vector<const kv::Command*> commands_;
   std::shared_ptr<const kv::UserMap> users_;
   kv::User default_;
   PasswordHashes retired_;

@@ -11,8 +11,8 @@
 
 #include "base/bytes.hpp"
 #include "base/time.hpp"
-#include "frontend/client_registry.hpp"
 #include "frontend/node_view.hpp"
+#include "frontend/state/client_registry.hpp"
 #include "frontend/stats/client_counters.hpp"
 #include "kv/reply.hpp"
 

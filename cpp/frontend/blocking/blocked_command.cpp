@@ -7,7 +7,7 @@
 #include "base/mutant.hpp"
 #include "frontend/acl/access_text.hpp"
 #include "frontend/local_limits.hpp"
-#include "frontend/routing.hpp"
+#include "frontend/request/routing.hpp"
 #include "kv/commands/command_table.hpp"
 
 namespace kvcluster::frontend {

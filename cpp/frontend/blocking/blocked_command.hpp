@@ -18,7 +18,8 @@
 #include <variant>
 #include <vector>
 
-#include "frontend/connection/request_submitter.hpp"
+#include "frontend/blocking/key_waits.hpp"
+#include "frontend/request/request_submitter.hpp"
 
 namespace kvcluster::frontend {
 

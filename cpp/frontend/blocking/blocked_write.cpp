@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "frontend/routing.hpp"
+#include "frontend/request/routing.hpp"
 
 namespace kvcluster::frontend {
 

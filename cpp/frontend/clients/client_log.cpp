@@ -5,7 +5,7 @@
 #include <chrono>
 #include <utility>
 
-#include "frontend/client_state.hpp"
+#include "frontend/state/client_state.hpp"
 
 namespace kvcluster::frontend {
 namespace {

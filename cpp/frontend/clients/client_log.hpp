@@ -13,7 +13,7 @@
 
 #include "base/time.hpp"
 #include "frontend/acl/access_log.hpp"
-#include "frontend/close_reason.hpp"
+#include "frontend/state/close_reason.hpp"
 #include "frontend/stats/limit_hits.hpp"
 #include "node/event_log.hpp"
 

@@ -4,6 +4,7 @@
 #include <chrono>
 
 #include "base/mutant.hpp"
+#include "frontend/commands/local_commands.hpp"
 
 namespace kvcluster::frontend {
 namespace {
@@ -19,7 +20,7 @@ constexpr Duration kDrainGrace = std::chrono::milliseconds(1500);
 
 Clients::Clients(NodeView& view, node::EventLog& log, ClientIds ids)
     : view_(view),
-      parts_(view, ids),
+      parts_(view, kPartsCallbacks, ids),
       log_(log),
       passwords_(view, parts_.batch, parts_.access, log) {
   parts_.access_log.on_denial = [this](Instant now, const DeniedAccess& denied,

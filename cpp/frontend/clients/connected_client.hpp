@@ -9,9 +9,9 @@
 #include <string>
 
 #include "base/memory_share.hpp"
-#include "frontend/clients/socket.hpp"
 #include "frontend/connection/connection.hpp"
-#include "frontend/parts.hpp"
+#include "frontend/handler/parts.hpp"
+#include "frontend/socket.hpp"
 #include "settings/node_options.hpp"
 
 namespace kvcluster::frontend {

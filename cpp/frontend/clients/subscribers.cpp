@@ -7,7 +7,7 @@
 #include <utility>
 
 #include "base/mutant.hpp"
-#include "frontend/pubsub/subscriber.hpp"
+#include "frontend/commands/subscriber.hpp"
 
 namespace kvcluster::frontend {
 

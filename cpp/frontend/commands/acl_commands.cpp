@@ -12,6 +12,7 @@
 #include "base/digest.hpp"
 #include "base/integer.hpp"
 #include "frontend/acl/access_text.hpp"
+#include "frontend/commands/authorization.hpp"
 #include "frontend/commands/command_docs.hpp"
 #include "frontend/commands/handlers.hpp"
 #include "frontend/local_limits.hpp"

@@ -1,4 +1,4 @@
-// CLIENT: inspects and controls connections. LIST and KILL are in presence/client_queries.cpp.
+// CLIENT: inspects and controls connections. LIST and KILL are in admin/client_queries.cpp.
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -6,8 +6,8 @@
 #include <variant>
 
 #include "base/integer.hpp"
+#include "frontend/admin/client_queries.hpp"
 #include "frontend/commands/handlers.hpp"
-#include "frontend/presence/client_queries.hpp"
 
 namespace kvcluster::frontend {
 namespace {

@@ -7,11 +7,11 @@
 
 #include "base/integer.hpp"
 #include "base/mutant.hpp"
+#include "frontend/commands/authorization.hpp"
 #include "frontend/commands/handlers.hpp"
-#include "frontend/commands/members_view.hpp"
-#include "frontend/connection/login.hpp"
-#include "frontend/pubsub/subscriber.hpp"
+#include "frontend/commands/subscriber.hpp"
 #include "frontend/reply/client_errors.hpp"
+#include "frontend/reports/members_view.hpp"
 #include "kv/redis_version.hpp"
 
 namespace kvcluster::frontend {
@@ -64,10 +64,6 @@ Reply hello_map(const CommandCall& call, ClientRegistry& registry) {
 }
 
 }  // namespace
-
-bool valid_name(BytesView name) {
-  return std::ranges::all_of(name, [](char c) { return c > ' ' && c < 0x7F; });
-}
 
 Reply invalid_name(BytesView subject) {
   return Reply::error(

@@ -4,14 +4,13 @@
 
 #include <utility>
 
-#include "frontend/acl/authorization.hpp"
 #include "frontend/blocking/blocked_read.hpp"
 #include "frontend/blocking/blocked_write.hpp"
+#include "frontend/commands/authorization.hpp"
 #include "frontend/commands/handlers.hpp"
+#include "frontend/commands/tracking.hpp"
 #include "frontend/commands/transaction_commands.hpp"
-#include "frontend/routing.hpp"
-#include "frontend/watch/tracking.hpp"
-#include "kv/commands/acl/user_commands.hpp"
+#include "frontend/request/routing.hpp"
 #include "kv/commands/command_table.hpp"
 #include "kv/commands/encode_request.hpp"
 
@@ -104,24 +103,6 @@ void submit_data_command(const CommandCall& call, Blocker& blocker, Listeners& l
              .is_script = info->is_scripting,
              .receivers = info->publishes ? count_receivers(call, args.last(3), listeners) : 0});
   filter_key_listing(call, id);
-}
-
-void submit_log_request(const CommandCall& call, const LogRequest& request) {
-  if (const auto& error = call.submitter.loading_error()) return call.send_error(*error);
-  if (const auto error = leader_error(call.view)) return call.send_error(*error);
-  const auto info = kv::inspect_request(request.encoded);
-  if (!info) return call.send_error("ERR " + info.error().context);
-  call.submitter.begin_request().append(request.encoded);
-  if (call.view.is_leader()) {
-    call.submitter.submit(Mode::kWrite, {.pauses_input = true});
-    return;
-  }
-  // The leader may reply before this node has applied the write. A read after the write completes
-  // only once it has, so the read's silent queue entry holds back the write's reply.
-  const std::uint64_t read_id = call.submitter.reserve({.is_silent = true, .pauses_input = true});
-  call.submitter.submit(Mode::kWrite, {});
-  kv::encode_applied_index(call.batch.begin());
-  call.submitter.commit(read_id, Mode::kRead);
 }
 
 }  // namespace kvcluster::frontend

@@ -10,8 +10,8 @@
 #include "frontend/commands/local_commands.hpp"
 #include "frontend/commands/transaction_commands.hpp"
 #include "frontend/local_limits.hpp"
-#include "frontend/stats/info_text.hpp"
-#include "frontend/stats/memory_report.hpp"
+#include "frontend/reports/info_text.hpp"
+#include "frontend/reports/memory_report.hpp"
 #include "kv/glob.hpp"
 
 namespace kvcluster::frontend {
@@ -86,7 +86,7 @@ Reply run_command(const CommandCall& call) {
     for (const BytesView name : rest) infos.push_back(command_info(name));
     return Reply::array(std::move(infos));
   }
-  return unknown_subcommand(call.args);
+  return unknown_subcommand(call.args, kCommandSubcommands);
 }
 
 Reply run_info(const CommandCall& call, const Parts& parts) {
@@ -102,7 +102,8 @@ constexpr kv::Subcommand kModuleSubcommands[] = {
 };
 
 Reply run_module(const CommandCall& call) {
-  if (!equals_ignoring_case(call.args[1], "list")) return unknown_subcommand(call.args);
+  if (!equals_ignoring_case(call.args[1], "list"))
+    return unknown_subcommand(call.args, kModuleSubcommands);
   return call.args.size() == 2 ? Reply::array({}) : wrong_arity("module|list");
 }
 

@@ -1,115 +1,20 @@
-// The commands that the frontend handles itself: connection state, transactions, topology and
-// introspection. All others are data commands (kv/commands/command_table.hpp). Each is defined in
-// the LocalFamily at the end of the file that has its handler.
+// The table of the commands that the frontend handles itself: connection state, transactions,
+// topology and introspection. All others are data commands (kv/commands/command_table.hpp). Each is
+// defined in the LocalFamily at the end of the file that has its handler.
 #pragma once
 
-#include <cstdint>
-#include <initializer_list>
 #include <span>
-#include <variant>
-#include <vector>
 
-#include "base/bytes.hpp"
-#include "frontend/blocking/replica_wait.hpp"
-#include "frontend/catch_up.hpp"
-#include "frontend/parts.hpp"
-#include "kv/commands/command.hpp"
-#include "kv/reply.hpp"
+#include "frontend/admin/admin_commands.hpp"
+#include "frontend/handler/local_command.hpp"
 
 namespace kvcluster::frontend {
 
-using kv::equals_ignoring_case;
+extern const LocalFamily kAclCommands, kClientCommands, kConnectionCommands, kIntrospectionCommands,
+    kPubsubCommands, kSubscriberCommands, kTransactionCommands, kWaitCommands, kWatcherCommands;
 
-// A command and the objects that every handler may use. `args` starts with the name.
-struct CommandCall {
-  // These answer the command without a request.
-  void send(const kv::Reply& reply) const { submitter.send(reply); }
-  void send_error(BytesView text, LimitKind limit = LimitKind::kNone) const {
-    submitter.send_error(text, limit);
-  }
-
-  Args args;
-  ClientState& client;
-  NodeView& view;
-  const settings::NodeOptions& options;  // same as view.options()
-  replica::RequestBatch& batch;          // the requests of all connections in this iteration
-  ReplyQueue& queue;
-  CommandRecorder& recorder;
-  RequestSubmitter& submitter;
-  // If a handler starts a catch-up, its result is discarded and the command runs again later.
-  CatchUp& catch_up;
-};
-using LocalHandler = kv::Reply (*)(const CommandCall& call, Parts& parts);
-
-// An encoded write to replicate. Its result becomes the command's reply. A handler that may change
-// cluster state returns either a LogRequest or an immediate reply.
-struct LogRequest {
-  Bytes encoded;
-};
-// A query for all reachable peers. `finish` turns the array of their answers into the reply.
-struct PeerQuery {
-  Slice body;
-  RequestSubmitter::Transform finish;
-};
-using HandlerResult = std::variant<kv::Reply, LogRequest, PeerQuery, ReplicaWait>;
-using ClusterHandler = HandlerResult (*)(const CommandCall& call, Parts& parts);
-
-// A handler that sends or submits its replies itself.
-using DirectHandler = void (*)(const CommandCall& call, Parts& parts);
-
-// How a command is handled between MULTI and EXEC.
-enum class InTransaction : std::uint8_t {
-  kRun,     // runs immediately
-  kQueue,   // its reply is included in the EXEC reply
-  kForbid,  // returns an error and makes EXEC fail
-};
-
-using enum InTransaction;
-using enum kv::Command::Flag;
-
-struct LocalCommand : kv::Command {
-  using Handler = std::variant<LocalHandler, ClusterHandler, DirectHandler>;
-  consteval LocalCommand(BytesView name_in, BytesView syntax_in, std::uint32_t flags_in,
-                         BytesView group_in, BytesView summary_in, Handler handler_in,
-                         InTransaction in_transaction_in = InTransaction::kForbid)
-      : Command(name_in, syntax_in, flags_in | kNodeLocal, group_in, summary_in),
-        handler(handler_in),
-        in_transaction(in_transaction_in) {}
-
-  // Requires: `handler` is not a DirectHandler.
-  [[nodiscard]] HandlerResult invoke(const CommandCall& call, Parts& parts) const {
-    if (const auto* const local = std::get_if<LocalHandler>(&handler)) return (*local)(call, parts);
-    return std::get<ClusterHandler>(handler)(call, parts);
-  }
-
-  Handler handler;
-  InTransaction in_transaction;
-};
-
-struct LocalSubcommand : kv::Subcommand {
-  using Handler = std::variant<LocalHandler, ClusterHandler>;
-  constexpr LocalSubcommand(BytesView name_in, BytesView usage_in, BytesView summary_in,
-                            std::uint32_t flags_in, int arity_in, Handler handler_in)
-      : Subcommand{name_in, usage_in, summary_in, flags_in}, arity(arity_in), handler(handler_in) {}
-
-  int arity;  // see ArgumentLayout::arity
-  Handler handler;
-};
-// Checks and runs the subcommand that call.args[1] names.
-[[nodiscard]] HandlerResult run_subcommand(std::span<const LocalSubcommand> table,
-                                           const CommandCall& call, Parts& parts);
-// The handler of a command that only selects a subcommand.
-template <const auto& kTable>
-HandlerResult dispatch(const CommandCall& call, Parts& parts) {
-  return run_subcommand(kTable, call, parts);
-}
-
-// The definitions of one source file.
-using LocalFamily = std::initializer_list<LocalCommand>;
-extern const LocalFamily kAclCommands, kBackupCommands, kClientCommands, kConfigCommands,
-    kConnectionCommands, kIntrospectionCommands, kKvCommands, kMembersCommands, kPubsubCommands,
-    kSaveCommands, kStatsCommands, kSubscriberCommands, kTopologyCommands, kTransactionCommands,
-    kUpgradeCommands, kWaitCommands, kWatcherCommands;
+// The argument for the constructor of Parts.
+extern const Parts::Callbacks kPartsCallbacks;
 
 // Returns all local commands, sorted by name.
 [[nodiscard]] std::span<const LocalCommand> local_commands();
@@ -117,13 +22,5 @@ extern const LocalFamily kAclCommands, kBackupCommands, kClientCommands, kConfig
 [[nodiscard]] const LocalCommand* find_local_command(BytesView name);
 // Returns the subcommand of a data command that the frontend handles itself, or nullptr.
 [[nodiscard]] const LocalCommand* find_local_subcommand(Args args);
-
-// Returns "ERR wrong number of arguments for '<name>' command".
-[[nodiscard]] kv::Reply wrong_arity(BytesView name);
-// Returns the error for a command that is not allowed after MULTI. This includes local subcommands
-// with side effects, because a local command runs when it is queued, not at EXEC.
-[[nodiscard]] kv::Reply forbidden_in_transaction(BytesView name);
-// Returns an error that lists the subcommands. Requires: args[0] is a local command.
-[[nodiscard]] kv::Reply unknown_subcommand(Args args);
 
 }  // namespace kvcluster::frontend

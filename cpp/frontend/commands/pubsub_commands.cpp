@@ -6,14 +6,6 @@ namespace kvcluster::frontend {
 
 namespace {
 
-constexpr kv::Subcommand kPubsubSubcommands[] = {
-    {"channels", "[<pattern>]", "List the channels that have subscribers."},
-    {"numpat", "", "Count the patterns that have subscribers."},
-    {"numsub", "[<channel> ...]", "Count the subscribers of channels."},
-    {"shardchannels", "[<pattern>]", "List the shard channels that have subscribers."},
-    {"shardnumsub", "[<channel> ...]", "Count the subscribers of shard channels."},
-};
-
 kv::Reply run_pubsub(const CommandCall& call, Listeners& listeners) {
   return limited_reply(call.view, [&](kv::Meter& meter) {
     return listeners.subscriptions.counts().run_pubsub(call.args, meter);

@@ -1,4 +1,4 @@
-// The subcommands of CLIENT that set up client-side caching (see watch/tracking.hpp).
+// The subcommands of CLIENT that set up client-side caching (see commands/tracking.hpp).
 #include <fmt/format.h>
 
 #include <algorithm>

@@ -3,12 +3,12 @@
 #include <utility>
 
 #include "base/mutant.hpp"
+#include "frontend/admin/peer_queries.hpp"
 #include "frontend/commands/data_commands.hpp"
 #include "frontend/commands/handlers.hpp"
+#include "frontend/commands/tracking.hpp"
 #include "frontend/local_limits.hpp"
-#include "frontend/presence/peer_queries.hpp"
-#include "frontend/routing.hpp"
-#include "frontend/watch/tracking.hpp"
+#include "frontend/request/routing.hpp"
 #include "kv/commands/command_table.hpp"
 #include "kv/commands/encode_request.hpp"
 #include "kv/commands/parse_command.hpp"

@@ -3,7 +3,7 @@
 
 #include "base/integer.hpp"
 #include "frontend/commands/local_commands.hpp"
-#include "frontend/routing.hpp"
+#include "frontend/request/routing.hpp"
 
 namespace kvcluster::frontend {
 namespace {

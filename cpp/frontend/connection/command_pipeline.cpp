@@ -1,12 +1,12 @@
 #include "frontend/connection/command_pipeline.hpp"
 
+#include "frontend/admin/peer_queries.hpp"
 #include "frontend/blocking/blocked_wait.hpp"
 #include "frontend/commands/data_commands.hpp"
 #include "frontend/commands/help_command.hpp"
+#include "frontend/commands/tracking.hpp"
 #include "frontend/commands/transaction_commands.hpp"
 #include "frontend/local_limits.hpp"
-#include "frontend/presence/peer_queries.hpp"
-#include "frontend/watch/tracking.hpp"
 #include "kv/commands/command_table.hpp"
 
 namespace kvcluster::frontend {

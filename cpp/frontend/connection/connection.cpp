@@ -21,7 +21,7 @@ Connection::Connection(std::uint64_t id, std::string address, Parts& parts,
   client_.address = std::move(address);
   client_.local_address = local_address.empty() ? BytesView(view_.client_address()) : local_address;
   client_.connected_at = client_.last_used = view_.now();
-  parts_.registry.add(*this, client_);
+  parts_.registry.add(client_, [this] { return describe(); });
 }
 
 Connection::~Connection() {

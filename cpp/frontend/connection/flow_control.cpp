@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <chrono>
 
-#include "frontend/routing.hpp"
+#include "frontend/request/routing.hpp"
 #include "kv/commands/command_table.hpp"
 #include "kv/commands/encode_request.hpp"
 

@@ -7,8 +7,8 @@
 #pragma once
 
 #include "frontend/blocking/blocker.hpp"
-#include "frontend/clients/socket.hpp"
 #include "frontend/commands/local_commands.hpp"
+#include "frontend/socket.hpp"
 
 namespace kvcluster::frontend {
 

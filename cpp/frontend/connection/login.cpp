@@ -2,25 +2,11 @@
 
 #include <utility>
 
-#include "frontend/acl/authorization.hpp"
+#include "frontend/commands/authorization.hpp"
 #include "frontend/commands/data_commands.hpp"
-#include "frontend/pubsub/subscriber.hpp"
+#include "frontend/commands/subscriber.hpp"
 
 namespace kvcluster::frontend {
-
-void log_in(AccessControl& access, ClientState& client, const ReplyQueue& queue, BytesView user) {
-  client.authenticated = true;
-  client.user = user;
-  client.permissions = access.permissions_for(user);
-  client.user_revision = access.find(user)->revision();
-  client.login_confirmed = false;
-  client.first_reply = queue.next_number();
-}
-
-void log_in_as_default(AccessControl& access, ClientState& client, const ReplyQueue& queue) {
-  log_in(access, client, queue, kv::kDefaultUser);
-  client.authenticated = access.allows_anonymous();
-}
 
 Login::Login(Parts& parts, ClientState& client, const ReplyQueue& queue, Blocker& blocker,
              Watcher& watcher)

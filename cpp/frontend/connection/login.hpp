@@ -2,18 +2,13 @@
 //
 // This node's copy of the users may be out of date, so a login starts unconfirmed. The first
 // linearizable request that succeeds confirms it. A changed password revokes only an unconfirmed
-// login without a password, and a deleted user revokes any. acl/authorization.hpp describes the
-// checks of a command.
+// login without a password, and a deleted user revokes any. commands/authorization.hpp describes
+// the checks of a command.
 #pragma once
 
-#include "frontend/watch/watcher.hpp"
+#include "frontend/connection/watcher.hpp"
 
 namespace kvcluster::frontend {
-
-// Starts an unconfirmed login. Requires: the user exists.
-void log_in(AccessControl& access, ClientState& client, const ReplyQueue& queue, BytesView user);
-// The client is authenticated only if the default user needs no password.
-void log_in_as_default(AccessControl& access, ClientState& client, const ReplyQueue& queue);
 
 class Login {
  public:

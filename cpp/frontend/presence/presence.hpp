@@ -3,7 +3,7 @@
 //
 // Subscriber counts are pushed to every peer, so PUBLISH and PUBSUB never wait for one. SUBSCRIBE
 // waits instead. Connections change with every command, so CLIENT LIST and KILL query the peers
-// (peer_queries.hpp).
+// (admin/peer_queries.hpp).
 //
 // Changes are queued in batches, and a batch starts only when the previous one has been sent to
 // every peer. Until then, SubscriberCounts merges the changes of each channel. The memory thus
@@ -26,8 +26,8 @@
 #include <utility>
 #include <vector>
 
+#include "frontend/listeners/subscriber_counts.hpp"
 #include "frontend/node_view.hpp"
-#include "frontend/pubsub/subscriber_counts.hpp"
 #include "replica/peer_message.hpp"
 
 namespace kvcluster::frontend {
@@ -42,7 +42,7 @@ class Presence {
   // A report has a few hundred bytes, plus a sentence for each warning.
   static constexpr std::size_t kMaxReportBytes = 64U << 10U;
 
-  // Returns the report that heartbeats carry from feature level 2 (stats/member_report.hpp).
+  // Returns the report that heartbeats carry from feature level 2 (reports/member_report.hpp).
   using Reporter = std::function<Bytes(const NodeStatus&)>;
   // Runs the query of a peer.
   using QueryHandler = std::function<kv::Reply(BytesView body)>;

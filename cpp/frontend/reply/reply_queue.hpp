@@ -12,12 +12,11 @@
 #include "base/bytes.hpp"
 #include "base/ids.hpp"
 #include "base/time.hpp"
+#include "frontend/stats/command_stats.hpp"
 #include "wire/output_buffer.hpp"
 #include "wire/resp_encoder.hpp"
 
 namespace kvcluster::frontend {
-
-struct CommandStatsEntry;
 
 // How the completion of a request becomes a reply.
 enum class ReplyKind : std::uint8_t {

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <chrono>
 
-#include "frontend/stats/process_usage.hpp"
+#include "frontend/process_usage.hpp"
 #include "frontend/stats/statistics.hpp"
 
 namespace kvcluster::frontend {

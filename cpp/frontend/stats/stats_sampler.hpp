@@ -6,10 +6,10 @@
 #include <deque>
 
 #include "base/time.hpp"
+#include "frontend/node_view.hpp"
 
 namespace kvcluster::frontend {
 
-class NodeView;
 struct Statistics;
 
 class StatsSampler {

@@ -61,7 +61,7 @@ TEST_F(AclCommands, PasswordOfTheNodeCannotBeRemoved) {
 }
 
 TEST_F(AclCommands, PasswordCanChangeBeforeUsersAreLoaded) {
-  AccessControl access(view.node_options);
+  AccessControl access(view.node_options, /*commands=*/{});
   view.node_options.password = "new";
   access.passwords_changed({});
   access.refresh(&state);

@@ -1,7 +1,8 @@
 // The warnings of KV.STATUS.
 #include "base/codec.hpp"
 #include "frontend/dialog_fixture.hpp"
-#include "frontend/stats/health_checks.hpp"
+#include "frontend/reports/health_checks.hpp"
+#include "frontend/reports/member_report.hpp"
 
 namespace kvcluster::frontend {
 namespace {
@@ -19,7 +20,7 @@ class HealthTest : public DialogTest {
     parts().presence.receive(NodeId(from),
                              replica::PresenceRequest{.body = Slice::of("0 " + report)});
   }
-  Bytes report_of_peer() { return Parts(peer).member_report(peer.node_status); }
+  Bytes report_of_peer() { return member_report(Parts(peer, kPartsCallbacks), peer.node_status); }
   // Returns the warning after nodes 2 and 3 have both reported the settings of `peer`.
   Bytes compare(BytesView name = "settings_differ") {
     receive_report(2, report_of_peer());

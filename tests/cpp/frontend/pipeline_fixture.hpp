@@ -33,7 +33,7 @@ class FrontendTest : public ::testing::Test {
   // Creates the connection on first use. Set view.node_options before that.
   Connection& connection() {
     if (!connection_) {
-      parts_ = std::make_unique<Parts>(view);
+      parts_ = std::make_unique<Parts>(view, kPartsCallbacks);
       connection_ = std::make_unique<Connection>(1, "127.0.0.1:55555", *parts_, output_);
     }
     return *connection_;

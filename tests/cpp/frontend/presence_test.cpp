@@ -18,7 +18,7 @@ class PresenceTest : public ::testing::Test {
  protected:
   struct Node {
     FakeNodeView view;
-    Parts parts{view};
+    Parts parts{view, kPartsCallbacks};
     Presence& presence = parts.presence;
     std::map<std::uint64_t, kv::Reply> completed;
   };

@@ -1,9 +1,9 @@
 // What INFO, KV.STATUS, SLOWLOG, LATENCY and MONITOR report about a node with data and peers.
 #include "base/codec.hpp"
-#include "frontend/commands/handlers.hpp"
+#include "frontend/admin/admin_commands.hpp"
 #include "frontend/dialog_fixture.hpp"
-#include "frontend/stats/info_text.hpp"
-#include "frontend/stats/metric_table.hpp"
+#include "frontend/reports/info_text.hpp"
+#include "frontend/reports/metric_table.hpp"
 #include "frontend/stats/redacted_command.hpp"
 #include "kv/codec/script_trace.hpp"
 

@@ -12,6 +12,7 @@
 #include <string>
 #include <thread>
 
+#include "frontend/commands/local_commands.hpp"
 #include "frontend/pipeline_fixture.hpp"
 #include "net/idle_clock.hpp"
 #include "server/http_endpoints.hpp"
@@ -70,7 +71,7 @@ class HttpEndpointsTest : public ::testing::Test {
   HttpResponse get(BytesView path) const { return serve_endpoint(path, parts); }
 
   frontend::FakeNodeView view;
-  frontend::Parts parts{view};
+  frontend::Parts parts{view, frontend::kPartsCallbacks};
 };
 
 TEST_F(HttpEndpointsTest, HealthyWhileBootstrapping) {

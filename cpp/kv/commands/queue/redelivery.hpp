@@ -3,7 +3,7 @@
 // Version 0.3.0 also logged non-blocking pops with an owner, and those entries keep their effect.
 //
 // A pending pop belongs to the client's node, and has no deadline. That node settles the pop
-// (frontend/blocking/pop_ledger.hpp). It either confirms the delivery or puts the elements back for
+// (frontend/request/pop_ledger.hpp). It either confirms the delivery or puts the elements back for
 // redelivery. If the node is gone, the leader puts them back (replica/abandoned_pops.hpp).
 #pragma once
 

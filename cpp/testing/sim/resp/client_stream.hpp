@@ -11,7 +11,7 @@
 #include <functional>
 #include <memory>
 
-#include "frontend/clients/socket.hpp"
+#include "frontend/socket.hpp"
 #include "testing/sim/host.hpp"
 
 namespace kvcluster::sim {

@@ -4,7 +4,7 @@
 
 #include <algorithm>
 
-#include "frontend/routing.hpp"
+#include "frontend/request/routing.hpp"
 #include "testing/sim/host.hpp"
 #include "testing/sim/resp/client_stream.hpp"
 

@@ -1,0 +1,191 @@
+#include "frontend/listeners/key_watches.hpp"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "kv/error_line.hpp"
+
+namespace kvcluster::frontend {
+
+void TrackedKeys::track(BytesView key, std::uint64_t reply, std::size_t limit) {
+  if (replies.size() >= limit + kMaxToEvict) overflow();
+  const auto [it, is_new] = replies.insert_or_assign(Bytes(key), reply);
+  if (is_new) key_bytes += key.size();
+}
+
+void TrackedKeys::overflow() {
+  replies.clear();
+  key_bytes = 0;
+  invalidate_all = true;
+  fence_revision = Index{};  // sent after all pending replies
+}
+
+bool TrackedKeys::tracks_next_read() const {
+  return tracking.mode != Tracking::Mode::kBroadcast &&
+         caching == (tracking.mode == Tracking::Mode::kOptIn);
+}
+
+std::vector<Bytes> TrackedKeys::evict(std::size_t count, std::uint64_t first_unsent) {
+  std::vector<Bytes> evicted;
+  for (; count > 0; --count) {
+    auto next = replies.upper_bound(last_evicted);
+    if (next == replies.end()) next = replies.begin();
+    last_evicted = next->first;
+    if (next->second >= first_unsent) continue;
+    key_bytes -= last_evicted.size();
+    evicted.push_back(last_evicted);
+    replies.erase(next);
+  }
+  return evicted;
+}
+
+void TrackedKeys::record_own_write(Index revision) {
+  // Beyond this limit, a lagging client gets invalidations for its own writes, which is harmless.
+  constexpr std::size_t kMaxRevisions = 10'000;
+  if (tracking.no_loop && own_revisions.size() < kMaxRevisions) own_revisions.insert(revision);
+}
+
+const Bytes* Tracking::prefix_of(BytesView key) const {
+  const auto after = prefixes.upper_bound(key);
+  if (after == prefixes.begin()) return nullptr;
+  const Bytes& candidate = *std::prev(after);
+  return key.starts_with(candidate) ? &candidate : nullptr;
+}
+
+bool TrackedKeys::is_tracked(BytesView key) const {
+  return replies.contains(key) || tracking.prefix_of(key) != nullptr;
+}
+
+void TrackedKeys::untrack(BytesView key) {
+  const auto found = replies.find(key);
+  if (found == replies.end() || found->second >= fence_reply) return;
+  key_bytes -= key.size();
+  replies.erase(found);
+}
+
+void TrackedKeys::untrack_all() {
+  std::erase_if(replies, [this](const auto& key) {
+    const bool sent = key.second < fence_reply;
+    if (sent) key_bytes -= key.first.size();
+    return sent;
+  });
+}
+
+void KeyWatches::add(std::uint64_t connection, BytesView prefix, Index from,
+                     kv::Database database) {
+  ++added_;
+  by_connection_[connection].push_back({.prefix = Bytes(prefix),
+                                        .cursor = {.next = from},
+                                        .reported = Index(from.value() - 1),
+                                        .database = database});
+}
+
+bool KeyWatches::has(std::uint64_t connection, BytesView prefix) const {
+  const auto found = by_connection_.find(connection);
+  return found != by_connection_.end() &&
+         std::ranges::any_of(found->second, [prefix](const KeyWatch& watch) {
+           return watch.tracked == nullptr && watch.prefix == prefix;
+         });
+}
+
+template <typename Predicate>
+std::size_t KeyWatches::remove_if(std::uint64_t connection, const Predicate& predicate) {
+  const auto found = by_connection_.find(connection);
+  if (found == by_connection_.end()) return 0;
+  const std::size_t count = std::erase_if(found->second, predicate);
+  if (found->second.empty()) by_connection_.erase(found);
+  return count;
+}
+
+std::size_t KeyWatches::remove(std::uint64_t connection, BytesView prefix) {
+  return remove_if(connection, [prefix](const KeyWatch& watch) {
+    return watch.tracked == nullptr && watch.prefix == prefix;
+  });
+}
+
+std::size_t KeyWatches::remove_prefixes(std::uint64_t connection) {
+  return remove_if(connection, [](const KeyWatch& watch) { return watch.tracked == nullptr; });
+}
+
+void KeyWatches::stop_tracking(std::uint64_t connection) {
+  remove_if(connection, [](const KeyWatch& watch) { return watch.tracked != nullptr; });
+}
+
+void KeyWatches::track(std::uint64_t connection, Index from, Tracking tracking) {
+  TrackedKeys* keys = tracked(connection);
+  if (keys == nullptr) {
+    KeyWatch& watch = by_connection_[connection].emplace_back();
+    watch.cursor = {.next = from};
+    watch.tracked = std::make_unique<TrackedKeys>();
+    keys = watch.tracked.get();
+  }
+  keys->caching = false;
+  keys->tracking = std::move(tracking);
+}
+
+TrackedKeys* KeyWatches::tracked(std::uint64_t connection) {
+  const auto found = by_connection_.find(connection);
+  if (found == by_connection_.end()) return nullptr;
+  for (KeyWatch& watch : found->second) {
+    if (watch.tracked != nullptr) return watch.tracked.get();
+  }
+  return nullptr;
+}
+
+std::size_t KeyWatches::size() const {
+  std::size_t count = 0;
+  for (const auto& [connection, watches] : by_connection_) count += watches.size();
+  return count;
+}
+
+KeyWatches::TrackingTotals KeyWatches::tracking_totals() const {
+  TrackingTotals totals;
+  for (const auto& [connection, watches] : by_connection_) {
+    for (const KeyWatch& watch : watches) {
+      if (watch.tracked == nullptr) continue;
+      ++totals.clients;
+      totals.keys += watch.tracked->replies.size();
+      totals.prefixes += watch.tracked->tracking.prefixes.size();
+    }
+  }
+  return totals;
+}
+
+std::size_t KeyWatches::memory_bytes(std::uint64_t connection) const {
+  const auto found = by_connection_.find(connection);
+  if (found == by_connection_.end()) return 0;
+  std::size_t bytes = found->second.capacity() * sizeof(KeyWatch);
+  for (const KeyWatch& watch : found->second) {
+    bytes += watch.prefix.size();
+    if (watch.tracked == nullptr) continue;
+    const std::size_t entries = watch.tracked->replies.size() +
+                                watch.tracked->own_revisions.size() +
+                                watch.tracked->tracking.prefixes.size();
+    bytes += entries * TrackedKeys::kEntryBytes + watch.tracked->key_bytes +
+             watch.tracked->tracking.prefix_bytes + watch.tracked->last_evicted.capacity();
+  }
+  return bytes;
+}
+
+std::vector<KeyWatch>& KeyWatches::of(std::uint64_t connection) {
+  const auto found = by_connection_.find(connection);
+  no_watches_.clear();
+  return found == by_connection_.end() ? no_watches_ : found->second;
+}
+
+std::vector<std::uint64_t> KeyWatches::connections() const {
+  std::vector<std::uint64_t> found;
+  found.reserve(by_connection_.size());
+  for (const auto& [connection, watches] : by_connection_) found.push_back(connection);
+  return found;
+}
+
+std::string compacted_error(Index from, Index oldest) {
+  return kv::error_line("COMPACTED", {{"oldest", oldest.value()}},
+                        fmt::format("revision {} has been compacted on this node. Read the keys "
+                                    "again, then watch from the current revision.",
+                                    from.value()));
+}
+
+}  // namespace kvcluster::frontend

@@ -1,0 +1,37 @@
+// The conditions that an operator should act on. KV.STATUS reports them, so `kvcluster status` and
+// the status page show the same warnings as the metric kvcluster_warning.
+//
+// A warning never contains a key, a value or a secret, because the HTTP port has no login.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <span>
+#include <string>
+
+#include "base/bytes.hpp"
+#include "frontend/reports/metric_table.hpp"
+
+namespace kvcluster::frontend {
+
+struct Problem {
+  // Complete sentences. Nodes that see the same problem of the cluster use the same words.
+  std::string text;
+  bool is_critical = false;  // requests are failing now
+};
+
+struct HealthCheck {
+  // Any member can find a problem of the cluster. A node sends its own problems to its peers.
+  enum class Scope : std::uint8_t { kCluster, kNode };
+
+  BytesView name;
+  Scope scope;
+  std::optional<Problem> (*find_problem)(const MetricSource&);
+  BytesView next_step;
+};
+[[nodiscard]] std::span<const HealthCheck> health_checks();
+
+// Returns true if the member is disconnected or hung.
+[[nodiscard]] bool is_down(const MetricSource& source, const MemberStatus& member);
+
+}  // namespace kvcluster::frontend

@@ -1,0 +1,19 @@
+// Health checks for mistakes in the settings that do harm only after an election or a restart.
+#pragma once
+
+#include <optional>
+
+#include "frontend/reports/member_report.hpp"
+
+namespace kvcluster::frontend {
+
+// Returns this node's own values of the settings in which all members must agree. Passwords are
+// replaced by fingerprints.
+[[nodiscard]] SettingValues shared_settings(const MetricSource& source);
+
+[[nodiscard]] std::optional<Problem> settings_differ(const MetricSource& source);
+[[nodiscard]] std::optional<Problem> passwords_differ(const MetricSource& source);
+[[nodiscard]] std::optional<Problem> extra_passwords(const MetricSource& source);
+[[nodiscard]] std::optional<Problem> setting_overridden(const MetricSource& source);
+
+}  // namespace kvcluster::frontend
