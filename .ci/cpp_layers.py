@@ -64,16 +64,24 @@ def include_violations(directory: Path, table: Table) -> Iterator[str]:
                 yield f"{file}:{number}: {own}/ may not include {used}/"
 
 
+def inner_violations(layer: str, subdirectories: Table) -> Iterator[str]:
+    """Checks the order inside one layer, whose top-level files are at the bottom."""
+    table: Table = {layer: []}
+    for name, allowed in subdirectories.items():
+        table[f"{layer}/{name}"] = [layer, *(f"{layer}/{other}" for other in allowed)]
+    yield from include_violations(CPP / layer, table)
+    for file in sorted((CPP / layer).glob("*/**/*.[ch]pp")):
+        if layer_of(file.relative_to(CPP), table) == layer:
+            yield f"{file}: add its directory to {RULES.name}"
+
+
 def violations() -> Iterator[str]:
     rules = tomllib.loads(RULES.read_text())
     yield from include_violations(CPP, rules["layers"])
-    inside_kv: Table = {"kv": []}
-    for name, allowed in rules["kv"].items():
-        inside_kv[f"kv/{name}"] = ["kv", *(f"kv/{other}" for other in allowed)]
-    yield from include_violations(CPP / "kv", inside_kv)
-    for file in sorted((CPP / "kv").glob("*/**/*.[ch]pp")):
-        if layer_of(file.relative_to(CPP), inside_kv) == "kv":
-            yield f"{file}: add its directory to {RULES.name}"
+    for layer, subdirectories in rules["inside"].items():
+        if layer not in rules["layers"]:
+            yield f"{RULES}: the layer of [inside.{layer}] is missing from [layers]"
+        yield from inner_violations(layer, subdirectories)
     for layer in rules["pure"]:
         if layer not in rules["layers"]:
             yield f"{RULES}: the pure layer {layer} is missing from [layers]"
