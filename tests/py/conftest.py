@@ -38,12 +38,6 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         help="number of times to kill all nodes under load (test_power_cut.py)",
     )
     parser.addoption(
-        "--leader-kills",
-        type=int,
-        default=5,
-        help="number of leader kills for the median failover time (test_failover.py)",
-    )
-    parser.addoption(
         "--planned-restarts",
         type=int,
         default=3,

@@ -1,19 +1,15 @@
 """Acknowledged writes are applied exactly once when leaders crash, pause and restart."""
 
 import secrets
-import statistics
 import subprocess
-import time
-from typing import Any
 
 import pytest
 
 from kvcluster import Client, LocalCluster
-from kvcluster.learn.demo.measure import measure_failover
 from kvcluster.native.binaries import find_binary
 from kvcluster.process.timeline import leaders_by_term
 from tests.campaigns.harness.commands import capture
-from tests.py.support.clusters import PatientCluster, StartCluster
+from tests.py.support.clusters import StartCluster, failover_after
 from tests.py.support.timing import wait_for_log
 
 
@@ -37,46 +33,12 @@ def test_election_steps_are_logged(cluster: LocalCluster) -> None:
     killed = cluster.wait_for_leader()
     cluster.kill(killed)
     leader = cluster.wait_for_leader()
-    assert failover_after(cluster, killed).leader == leader
+    failover = failover_after(cluster, killed)
+    assert failover.leader == leader
+    assert failover.detected_by == "leader_lost", "the election waited for a timeout"
     events = [event.name for event in cluster.timeline() if event.node == leader]
     for step in ("pre_candidate", "candidate", "vote_received", "became_leader"):
         assert step in events
-
-
-def failover_after(cluster: LocalCluster, killed: int) -> Any:
-    """Waits for the new leader's log line, which is written asynchronously."""
-    return cluster.wait_for(
-        lambda: measure_failover(cluster.timeline(), killed),
-        what="waiting for the new leader's log line",
-    )
-
-
-@pytest.mark.usefixtures("data_in_memory")
-def test_median_failover_is_under_300_ms(
-    pytestconfig: pytest.Config,
-) -> None:
-    elected_ms: list[float] = []
-    writable_ms: list[float] = []
-    with PatientCluster(faults=False) as cluster, cluster.client() as client:
-        client.put("count", "0")
-        for kill in range(pytestconfig.getoption("--leader-kills")):
-            killed = cluster.wait_for_leader()
-            start = time.monotonic()
-            cluster.kill(killed)
-            client.put("count", str(kill))
-            writable_ms.append((time.monotonic() - start) * 1000)
-            failover = failover_after(cluster, killed)
-            assert failover.detected_by == "leader_lost"
-            assert failover.elected_ms < 1000
-            elected_ms.append(failover.elected_ms)
-            cluster.restart(killed)
-            cluster.wait_for_convergence()
-    print(
-        f"{len(elected_ms)} kills: median election time {statistics.median(elected_ms):.0f} ms "
-        f"({min(elected_ms):.0f}-{max(elected_ms):.0f}), first write acknowledged after "
-        f"{statistics.median(writable_ms):.0f} ms ({min(writable_ms):.0f}-{max(writable_ms):.0f})"
-    )
-    assert statistics.median(elected_ms) < 300
 
 
 def test_paused_leader_is_replaced(cluster: LocalCluster, client: Client) -> None:

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-pytestmark = pytest.mark.packaging
+pytestmark = pytest.mark.full
 
 PYTHON_HEADERS = f"python3.{sys.version_info.minor}-dev"
 

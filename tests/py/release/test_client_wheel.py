@@ -13,7 +13,7 @@ import pytest
 from kvcluster import LocalCluster, __version__
 from tests.campaigns.harness.commands import run
 
-pytestmark = pytest.mark.packaging
+pytestmark = pytest.mark.full
 
 # Uses every kind of connection before and after the leader is killed.
 PROGRAM = """

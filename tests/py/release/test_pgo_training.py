@@ -11,7 +11,7 @@ import pytest
 
 from kvcluster.native.binaries import find_binary
 
-pytestmark = pytest.mark.packaging
+pytestmark = pytest.mark.full
 
 
 def train(repository: Path, programs: Path, directory: Path) -> subprocess.CompletedProcess[str]:

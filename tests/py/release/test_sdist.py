@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-pytestmark = [pytest.mark.packaging, pytest.mark.timeout(1800)]
+pytestmark = [pytest.mark.full, pytest.mark.timeout(1800)]
 
 SOURCE_FILES = ("CMakeLists.txt", "LICENSE", "README.md", "pyproject.toml")
 SOURCE_DIRS = ("bindings", "cmake", "cpp", "licenses", "python")

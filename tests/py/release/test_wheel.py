@@ -18,7 +18,7 @@ from elftools.elf.elffile import ELFFile
 from tests.py.support.repository import import_ci_script
 
 # The first test compiles the wheel unless the package was already built.
-pytestmark = [pytest.mark.packaging, pytest.mark.timeout(1200)]
+pytestmark = [pytest.mark.full, pytest.mark.timeout(1200)]
 
 # The system libraries that a manylinux wheel may require (PEP 600).
 MANYLINUX_LIBRARIES = {

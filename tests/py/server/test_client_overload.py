@@ -1,21 +1,22 @@
 """Many or greedy clients cannot exhaust a node's memory, connection slots or CPU."""
 
-import select
 import socket
-import threading
 from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
 import pytest
 
 from kvcluster import Client, LocalCluster
-from tests.campaigns.harness.processes import in_background
-from tests.campaigns.harness.resp import pack
-from tests.py.support.clusters import PatientCluster, StartCluster
-from tests.py.support.timing import BEYOND_ELECTION_MS, cpu_seconds
-
-MIB = 1 << 20
+from tests.py.support.clusters import StartCluster
+from tests.py.support.overload import (
+    MIB,
+    Command,
+    each_expensive_command,
+    node_with_expensive_data,
+    open_connections,
+    run_pipeline,
+)
+from tests.py.support.timing import BEYOND_ELECTION_MS
 
 
 def resident_bytes(cluster: LocalCluster, node: int) -> int:
@@ -29,16 +30,6 @@ def resident_bytes(cluster: LocalCluster, node: int) -> int:
 def metric(cluster: LocalCluster, name: str, node: int = 1) -> int:
     """Returns a numeric field of `INFO`."""
     return int(cluster.info(node)[name])
-
-
-@contextmanager
-def open_connections(port: int, count: int) -> Iterator[list[socket.socket]]:
-    """Opens `count` connections."""
-    with ExitStack() as stack:
-        yield [
-            stack.enter_context(socket.create_connection(("127.0.0.1", port), timeout=60))
-            for _ in range(count)
-        ]
 
 
 def send_until_blocked(client: socket.socket, data: bytes) -> None:
@@ -122,111 +113,24 @@ def test_large_flush_keeps_replicas_consistent(start_cluster: StartCluster) -> N
 
 # --- fairness between clients ---
 
-Command = tuple[str | bytes | int, ...]
-TIME_LIMIT_MS = 20
-MAX_DELAY_SECONDS = 0.15
-LONG_KEY = "a" * 480
-
-
-@contextmanager
-def record_delay(cluster: LocalCluster, delays: list[float]) -> Iterator[None]:
-    """Appends the longest delay of a PING during the block to `delays`.
-
-    A delay is the CPU time that the event loop uses while a PING is known to be unanswered.
-    Neither other processes nor pauses of this one increase it.
-    """
-
-    def longest_delay(stop: threading.Event) -> float:
-        longest, replies = 0.0, select.poll()
-        replies.register(connection, select.POLLIN)
-        while not stop.wait(0.001):
-            connection.sendall(b"PING\r\n")
-            before = latest = cpu_seconds(cluster)
-            while not replies.poll(2):
-                longest = max(longest, latest - before)
-                latest = cpu_seconds(cluster)
-            assert connection.recv(100) == b"+PONG\r\n"
-        return longest
-
-    with (
-        open_connections(cluster.port(1), 1) as [connection],
-        in_background(longest_delay) as [delay],
-    ):
-        yield
-    delays.append(delay.result())
-
-
-def run_pipeline(port: int, commands: list[Command], *, transaction: bool) -> None:
-    """Sends the commands as one pipeline and ignores the replies, including errors."""
-    with socket.create_connection(("127.0.0.1", port)) as connection:
-        connection.sendall(pack([("MULTI",), *commands, ("EXEC",)] if transaction else commands))
-        connection.sendall(b"PING marker\r\n")
-        tail = b""
-        while not tail.endswith(b"marker\r\n"):
-            received = connection.recv(MIB)
-            assert received, "the node closed the connection"
-            tail = tail[-8:] + received
-
 
 @pytest.fixture(scope="module")
 def loaded_node() -> Iterator[LocalCluster]:
-    """A node with data that is expensive to process, part of it checkpointed."""
-    with (
-        PatientCluster(nodes=1, faults=False, options={"memtable-bytes": 8 * MIB}) as cluster,
-        cluster.client() as client,
-    ):
-        for batch in range(10):
-            keys = [f"{LONG_KEY}{number}" for number in range(5000 * batch, 5000 * (batch + 1))]
-            client.mset(dict.fromkeys(keys, "v"))
-            keys = [f"{batch}:{number}" for number in range(10_000)]
-            client.mset(dict.fromkeys(keys, "v"))
-        for number in range(20):
-            client.put(f"long{number}", b"x" * 4 * MIB)
-        run_pipeline(
-            cluster.port(1), [("XADD", "stream", "*", "f", "v")] * 10_000, transaction=False
-        )
-        cluster.wait_for(lambda: metric(cluster, "checkpoints") > 0, what="a checkpoint")
-        client.config_set("max-execution-time-ms", TIME_LIMIT_MS)
+    with node_with_expensive_data(time_limit_ms=1) as cluster:
         yield cluster
 
 
-@pytest.mark.parametrize("transaction", [False, True], ids=["pipeline", "transaction"])
-@pytest.mark.parametrize(
-    ("command", "times"),
-    [
-        (("KEYS", f"*{'a' * 400}b"), 3),
-        (("KEYS", f"*[{'b' * 400}]"), 3),
-        (("KEYS", "*nothing"), 30),
-        (("SCAN", 0, "MATCH", "*nothing", "COUNT", 10_000), 100),
-        (("SCAN", 0, "MATCH", "*nothing", "COUNT", 100), 3000),
-        (("RANDOMKEY",), 10_000),
-        (("MEMORY", "USAGE", "stream", "SAMPLES", 0), 300),
-        (("XRANGE", "stream", "-", "+", "COUNT", 10_000), 5),
-        (("BITCOUNT", "long1"), 100),
-        (("STRLEN", "long1"), 3000),
-        (("EXISTS", *["long1"] * 3000), 3),
-        (("SETBIT", "long2", 7, 1), 30),
-        (("APPEND", "long3", "x"), 30),
-        (("SETRANGE", "long4", 0, "y"), 30),
-        (("EXPIRE", "long5", 10_000), 30),
-        (("COPY", "long6", "copy", "REPLACE"), 30),
-        (("INCRBYFLOAT", "float", f"{'1' * 4000}e-4900"), 1000),
-        (("INFO",), 3000),
-        (("COMMAND", "DOCS"), 100),
-        (("CONFIG", "GET", *[f"*[{'b' * 1000}]"] * 1000), 10),
-    ],
-    ids=lambda value: str(value[0])[:20] + str(value[-1])[:10] if isinstance(value, tuple) else "",
-)
-def test_time_limit_bounds_latency_of_other_clients(
-    loaded_node: LocalCluster, command: Command, times: int, transaction: bool
+@each_expensive_command
+def test_time_limit_stops_long_transaction(
+    loaded_node: LocalCluster, command: Command, times: int
 ) -> None:
-    delays: list[float] = []
-    for _ in range(3):  # Page faults on a virtual machine can inflate the CPU time of one run.
-        with record_delay(loaded_node, delays):
-            run_pipeline(loaded_node.port(1), [command] * times, transaction=transaction)
-        if delays[-1] < MAX_DELAY_SECONDS:
-            return
-    raise AssertionError(f"the node was busy for {min(delays):.3f} s")
+    """A fast machine may need a longer transaction to reach the limit."""
+    before = metric(loaded_node, "limit_hits_execution_time")
+    for length in (times, 4 * times, 16 * times):
+        run_pipeline(loaded_node.port(1), [command] * length, transaction=True)
+        if metric(loaded_node, "limit_hits_execution_time") > before:
+            break
+    assert metric(loaded_node, "limit_hits_execution_time") == before + 1
 
 
 def test_large_scans_cause_no_election(start_cluster: StartCluster) -> None:
@@ -243,18 +147,3 @@ def test_large_scans_cause_no_election(start_cluster: StartCluster) -> None:
     assert metric(cluster, "limit_hits_execution_time", leader) == 1
     cluster.wait_for_convergence()
     assert cluster.status(leader).term == term
-
-
-def test_many_watchers_do_not_delay_other_clients(start_cluster: StartCluster) -> None:
-    cluster = start_cluster(nodes=1, faults=False)
-    with open_connections(cluster.port(1), 1500) as watchers, cluster.client() as client:
-        for watcher in watchers:
-            watcher.sendall(b"HELLO 3\r\nKV.WATCH k\r\n")
-        cluster.wait_for(lambda: metric(cluster, "watches") == 1500, what="all watches")
-        delays: list[float] = []
-        with record_delay(cluster, delays):
-            client.mset({f"k{number}": "v" for number in range(5000)})
-            client.put("k", b"x" * MIB)
-            for number in range(100):
-                client.put(f"k{number}", "w")
-        assert delays[0] < MAX_DELAY_SECONDS

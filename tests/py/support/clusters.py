@@ -10,6 +10,7 @@ import redis
 
 from kvcluster import Client, LocalCluster
 from kvcluster.asyncio import Client as AsyncClient
+from kvcluster.learn.demo.measure import measure_failover
 from tests.campaigns.harness.processes import in_background
 
 # The type of the `start_cluster` fixture.
@@ -76,11 +77,6 @@ def follower_of(cluster: LocalCluster) -> int:
     return followers(cluster)[0]
 
 
-def phase(cluster: LocalCluster, node: int) -> str | None:
-    status = cluster.statuses().get(node)
-    return status.phase if status else None
-
-
 def wait_for_peers(cluster: LocalCluster) -> None:
     """Waits until every node gets answers from all others, as for CLIENT LIST and CONFIG SET."""
 
@@ -90,3 +86,11 @@ def wait_for_peers(cluster: LocalCluster) -> None:
 
     cluster.wait_for_convergence()  # This leaves a connection open to each node.
     cluster.wait_for(lambda: all(map(reaches_all, cluster.running)), what="the peers")
+
+
+def failover_after(cluster: LocalCluster, killed: int) -> Any:
+    """Waits for the new leader's log line, which is written asynchronously."""
+    return cluster.wait_for(
+        lambda: measure_failover(cluster.timeline(), killed),
+        what="waiting for the new leader's log line",
+    )
