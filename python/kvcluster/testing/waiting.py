@@ -15,6 +15,11 @@ T = TypeVar("T")
 # The default limit of a wait. It detects a hang, and allows for a busy machine.
 WAIT_SECONDS = 60.0
 _LOG_LINES = 15  # The logs of three nodes fit on one screen.
+# Polling a cluster every few milliseconds takes much of a core. A wait therefore pauses for this
+# share of its duration, which delays its end by at most the same share.
+_PAUSE_SHARE = 0.05
+_PAUSE_SECONDS_MIN = 0.005
+_PAUSE_SECONDS_MAX = 0.05  # A third of the shortest default election timeout.
 
 
 def wait_until(
@@ -22,7 +27,7 @@ def wait_until(
     what: str,
     *,
     timeout: float = WAIT_SECONDS,
-    interval: float = 0.005,
+    interval: float | None = None,
     retry_on: type[Exception] | tuple[type[Exception], ...] = (),
     process: subprocess.Popen[Any] | None = None,
     logs: Iterable[Path] = (),
@@ -32,7 +37,8 @@ def wait_until(
     Args:
         what: The awaited event. The message of a failure starts with it.
         timeout: Seconds after which no further call starts. With 0, there is one call.
-        interval: Seconds between two calls.
+        interval: Seconds between two calls. By default, it grows from 0.005 to 0.05 during the
+            first second.
         retry_on: The errors of `condition` that mean "not yet". All other errors end the wait.
             Do not list errors after which a write may have been applied.
         process: A process that must keep running.
@@ -42,7 +48,7 @@ def wait_until(
         Timeout: The timeout expired. The message includes the last error of `condition`.
         NodeFailed: `process` exited. The message includes that error too.
     """
-    deadline = time.monotonic() + timeout
+    start = time.monotonic()
     last_error: Exception | None = None
     try:
         while True:
@@ -52,9 +58,11 @@ def wait_until(
             except retry_on as error:
                 last_error = error
             exit_code = None if process is None else process.poll()
-            if exit_code is not None or time.monotonic() >= deadline:
+            waited = time.monotonic() - start
+            if exit_code is not None or waited >= timeout:
                 raise _failure(what, timeout, exit_code, last_error) from last_error
-            time.sleep(interval)
+            pause = min(max(waited * _PAUSE_SHARE, _PAUSE_SECONDS_MIN), _PAUSE_SECONDS_MAX)
+            time.sleep(pause if interval is None else interval)
     except Exception as error:
         attach_logs(error, logs)
         raise
