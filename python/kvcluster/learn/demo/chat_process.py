@@ -1,6 +1,5 @@
 """A `kvcluster chat` subprocess, driven by the chat demonstration."""
 
-import signal
 import subprocess
 import sys
 import threading
@@ -46,9 +45,9 @@ class ChatProcess:
         return len(self.lines) >= count
 
     def close(self) -> None:
-        """Interrupts the client, as Ctrl-C does, and waits until it exits."""
+        """Terminates the client and waits until it exits."""
         with self._process as process:
-            process.send_signal(signal.SIGINT)
+            process.terminate()  # The children of a background job ignore SIGINT.
             try:
                 process.wait(timeout=10)
             except subprocess.TimeoutExpired:
