@@ -221,13 +221,13 @@ def test_data_above_maxmemory_is_loaded_with_a_warning(tmp_path: Path) -> None:
     ("number", "event"),
     [
         (signal.SIGTERM, "open.*incr"),
-        (signal.SIGKILL, "open.*incr"),
+        pytest.param(signal.SIGKILL, "open.*incr", marks=pytest.mark.full),
         (signal.SIGKILL, "os.rename.*loading"),
-        (signal.SIGKILL, "os.rename.*appendonlydir"),
+        pytest.param(signal.SIGKILL, "os.rename.*appendonlydir", marks=pytest.mark.full),
         (signal.SIGKILL, "os.rename.*dump"),
-        (signal.SIGKILL, "os.link.*incr"),
+        pytest.param(signal.SIGKILL, "os.link.*incr", marks=pytest.mark.full),
         (signal.SIGKILL, "os.remove.*(?<!imported)/appendonlydir.*incr"),
-        (signal.SIGKILL, "os.remove.*IMPORTED"),
+        pytest.param(signal.SIGKILL, "os.remove.*IMPORTED", marks=pytest.mark.full),
     ],
 )
 def test_an_interrupted_load_is_completed(tmp_path: Path, number: int, event: str) -> None:

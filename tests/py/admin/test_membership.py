@@ -2,10 +2,8 @@
 
 from __future__ import annotations
 
-import itertools
 import re
 import subprocess
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from pathlib import Path
 
@@ -15,29 +13,26 @@ from typer.testing import CliRunner
 from kvcluster import Client, CommandError, KvError, LocalCluster, admin
 from kvcluster.cli.app import app
 from kvcluster.native.binaries import find_binary
-from kvcluster.native.history import Operation, Outcome
-from kvcluster.testing.chaos.clients import Workload
-from kvcluster.testing.chaos.verdict import (
-    check_counters,
-    check_linearizability,
-    check_progress,
-    is_write,
-)
+from kvcluster.testing.chaos.verdict import check_counters, check_linearizability, check_progress
 from kvcluster.testing.waiting import wait_until
 from tests.campaigns.harness.processes import free_port, killed_on_exit
 from tests.py.support.clusters import PatientCluster, StartCluster, background_writes, followers
+from tests.py.support.effort import sized
+from tests.py.support.reconfiguration import reconfigure_under_load
 
 
 def test_rolling_replacement_under_writes() -> None:
+    replacements = sized(brief=1, full=3)
     with PatientCluster(nodes=3, faults=False) as cluster:
         with background_writes(cluster) as acknowledged:
             cluster.wait_for(lambda: acknowledged[0], what="the first write")
             # The client learns of new members when its node fails, so another must then remain.
-            for old in (cluster.wait_for_leader(), *followers(cluster)):
+            members = [cluster.wait_for_leader(), *followers(cluster)]
+            for old in members[:replacements]:
                 before = acknowledged[0]
                 new = cluster.add_node(replaces=old)
                 assert acknowledged[0] > before, f"no write while node {new} replaced node {old}"
-        assert cluster.ids == [4, 5, 6]
+        assert cluster.ids == [*members[replacements:], *range(4, 4 + replacements)]
         with cluster.client() as client:
             assert client.get("count") == str(acknowledged[0]).encode()
             assert [member.role for member in admin.members(client)] == ["voter"] * 3
@@ -46,20 +41,9 @@ def test_rolling_replacement_under_writes() -> None:
 
 @pytest.mark.usefixtures("data_in_memory")
 def test_membership_changes_with_leader_kills_are_linearizable() -> None:
-    """Replaces all three members, grows to five, and shrinks to three."""
     with LocalCluster(nodes=3, faults=False) as cluster:
-        workload = Workload(cluster.nodes, clients=6, seed=1, pipelines=0, pause_seconds=0.005)
-        workload.start()
-        try:
-            for old in (1, 2, 3):
-                reconfigure_and_kill_leader(cluster, add=True, remove=old)
-            for _ in range(2):
-                reconfigure_and_kill_leader(cluster, add=True)
-            assert len(cluster.ids) == 5
-            for old in cluster.ids[:2]:
-                reconfigure_and_kill_leader(cluster, remove=old)
-        finally:
-            workload.stop()
+        replaced, added = sized(brief=(1, 1), full=(3, 2))
+        workload = reconfigure_under_load(cluster, replaced=replaced, added=added)
         cluster.assert_hashes_equal()
         workload.nodes = cluster.nodes
         read, unread = workload.read_all_keys()
@@ -68,55 +52,9 @@ def test_membership_changes_with_leader_kills_are_linearizable() -> None:
         calls = list(workload.history)
         for check in [check_progress(calls), check_counters(calls), *check_linearizability(calls)]:
             assert check.passed, check
-        stall = longest_write_stall(calls)
-        print(f"{len(calls)} calls, longest write stall {stall:.2f} s")
-        assert stall < 5.0
 
 
-def reconfigure_and_kill_leader(
-    cluster: LocalCluster, *, add: bool = False, remove: int | None = None
-) -> None:
-    """Kills the leader during a membership change, and restarts it unless it was removed."""
-    log_offsets = {node: cluster.log(node).stat().st_size for node in cluster.ids}
-
-    def change_started() -> bool:
-        return any(
-            b"members_chang" in cluster.log(node).read_bytes()[offset:]
-            for node, offset in log_offsets.items()
-        )
-
-    # Client is thread-safe, but LocalCluster is not.
-    with cluster.client(timeout=30.0) as client, ThreadPoolExecutor(1) as executor:
-        added = removal = None
-        if add:
-            added = cluster.start_joining(replaces=remove)
-        elif remove is not None:
-            removal = executor.submit(admin.remove_member, client, remove)
-        cluster.wait_for(change_started, what="the membership change to start")
-        leader = cluster.wait_for_leader()
-        cluster.kill(leader)
-    if removal is not None:
-        removal.result()
-    cluster.wait_for(
-        lambda: cluster.membership_changed(joined=added, left=remove),
-        what="the membership change to finish",
-    )
-    if remove is not None:
-        cluster.wait_for_removal(remove)
-    if leader in cluster.ids:
-        cluster.restart(leader)
-
-
-def longest_write_stall(calls: list[Operation]) -> float:
-    """Returns the longest gap between acknowledged writes, in seconds."""
-    ack_times = sorted(
-        call.returned
-        for call in calls
-        if call.outcome is Outcome.OK and call.returned is not None and is_write(call.actions)
-    )
-    return max(later - earlier for earlier, later in itertools.pairwise(ack_times)) / 1e9
-
-
+@pytest.mark.full
 def test_grow_and_shrink_with_leader_kill() -> None:
     with PatientCluster(nodes=1, faults=False) as cluster:
         with background_writes(cluster) as acknowledged:

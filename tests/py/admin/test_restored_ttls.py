@@ -15,7 +15,7 @@ HOUR_MS = 3_600_000
 SHORT_MS = 4000
 
 
-@pytest.mark.parametrize("source", ["backup", "archive"])
+@pytest.mark.parametrize("source", [pytest.param("backup", marks=pytest.mark.full), "archive"])
 def test_ttls_continue_from_the_restored_time(
     start_cluster: StartCluster, tmp_path: Path, source: str
 ) -> None:

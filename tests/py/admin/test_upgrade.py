@@ -17,6 +17,7 @@ from kvcluster.admin.archive import restore_archive
 from kvcluster.admin.archiver import Archiver
 from kvcluster.native.state import StateMachine
 from tests.py.support.clusters import PatientCluster, background_writes
+from tests.py.support.effort import sized
 from tests.py.support.timing import wait_for_log
 
 LEVEL = "newest-feature-level"
@@ -34,7 +35,9 @@ def wait_for_rejoin(cluster: LocalCluster, node: int) -> None:
     cluster.wait_for(lambda: cluster.status(node).leader, what=f"a leader for node {node}")
 
 
-@pytest.mark.parametrize("order", list(itertools.permutations((1, 2, 3))), ids=str)
+@pytest.mark.parametrize(
+    "order", sized(brief=[(1, 2, 3)], full=list(itertools.permutations((1, 2, 3)))), ids=str
+)
 def test_rolling_upgrade(order: tuple[int, ...]) -> None:
     with old_cluster() as cluster, cluster.client(timeout=20.0) as client:
         client.put("lock", "mine")

@@ -84,7 +84,10 @@ def refusal(machine: Machine, **variables: str) -> str:
     return machine.log()[before:]
 
 
-@pytest.mark.parametrize("options", ["", f"--port 7000 --bind {REMOTE} --requirepass 'a b'"])
+@pytest.mark.parametrize(
+    "options",
+    [pytest.param("", marks=pytest.mark.full), f"--port 7000 --bind {REMOTE} --requirepass 'a b'"],
+)
 def test_commands_default_to_the_local_node(machine: Machine, options: str) -> None:
     machine.start(options, KVCLUSTER_RUN_AS="999" if IS_ROOT else "", KVSTORE_ADVERTISE=REMOTE)
     kvcluster(machine, "put k v")
@@ -188,7 +191,9 @@ def test_node_never_returns_to_members_that_ran_beside_redis(machine: Machine) -
     assert machine.cli("-a x get k") == "new"
 
 
-@pytest.mark.parametrize("options", ["", "--appendonly yes --save ''"])
+@pytest.mark.parametrize(
+    "options", ["", pytest.param("--appendonly yes --save ''", marks=pytest.mark.full)]
+)
 def test_repeated_swap_does_not_serve_the_data_of_the_first(machine: Machine, options: str) -> None:
     write_with_redis(machine, "old")
     node = machine.start()

@@ -34,10 +34,6 @@ def machine(monkeypatch: pytest.MonkeyPatch) -> Iterator[Machine]:
         yield Machine(directory, cleanup)
 
 
-def kvcluster(machine: Machine, command: str) -> str:
-    return machine.run(*COMMAND[:-1], *command.split())
-
-
 def exit_code(machine: Machine, options: str) -> int:
     return machine.spawn([*COMMAND, *shlex.split(options)]).wait(HANG_SECONDS)
 
@@ -79,7 +75,7 @@ def test_node_advertises_an_address_that_it_has(machine: Machine, bind: str, hos
 
 def test_recover_does_not_take_a_socket_for_a_host(machine: Machine) -> None:
     stop(machine.start(f"--port 0 --unixsocket {'s' * 64}"))  # Too long for a label in DNS.
-    assert "next: " in kvcluster(machine, "recover kvcluster --data-dir new --yes")
+    assert "next: " in machine.kvcluster("recover kvcluster --data-dir new --yes")
 
 
 def test_only_optional_addresses_may_be_missing(machine: Machine) -> None:
@@ -173,15 +169,22 @@ def test_first_load_needs_no_network(machine: Machine, repository: Path) -> None
     assert int(machine.cli("-s socket dbsize")) > 0
 
 
-@pytest.mark.parametrize("options", [SOCKET, f"--port 0 {TLS}", "--bind ::"])
+@pytest.mark.parametrize(
+    "options",
+    [
+        pytest.param(SOCKET, marks=pytest.mark.full),
+        f"--port 0 {TLS}",
+        pytest.param("--bind ::", marks=pytest.mark.full),
+    ],
+)
 def test_health_check_and_commands_follow(machine: Machine, repository: Path, options: str) -> None:
     # The node's certificate is useless to a client, because it has another CA and another name.
     Authority(machine.directory / "other").issue("node", hosts=["a"], directory=machine.directory)
     node = machine.start(f"{options} --requirepass x", KVSTORE_ADVERTISE=REMOTE)
-    kvcluster(machine, "put k v")
-    assert "leader" in kvcluster(machine, "status").lower()
-    assert "1 key" in kvcluster(machine, "backup my.kvbackup")
-    assert "1 key" in kvcluster(machine, "export my.rdb")
+    machine.kvcluster("put k v")
+    assert "leader" in machine.kvcluster("status").lower()
+    assert "1 key" in machine.kvcluster("backup my.kvbackup")
+    assert "1 key" in machine.kvcluster("export my.rdb")
     check = [str(repository / "deploy/docker/healthcheck.sh")]
     assert machine.spawn(check).wait(HANG_SECONDS) == 0
     assert "handshake" not in machine.log()
@@ -206,5 +209,5 @@ def test_node_with_only_a_socket_grows_through_tls_ports(machine: Machine) -> No
     login = "-p 7001 --tls --cacert ca.pem --cert node.pem --key node.key -a x"
     machine.await_reply(f"{login} get k", "v")
     machine.wait_for(
-        lambda: {"leader", "follower"} <= set(kvcluster(machine, "status").split()), "both roles"
+        lambda: {"leader", "follower"} <= set(machine.kvcluster("status").split()), "both roles"
     )

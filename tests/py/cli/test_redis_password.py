@@ -59,7 +59,9 @@ def test_single_node_follows_its_setting(machine: Machine, level: str) -> None:
     machine.await_reply("set k v", "OK")
 
 
-@pytest.mark.parametrize("command", ["restore old --replace", "recover old --yes"])
+@pytest.mark.parametrize(
+    "command", ["restore old --replace", pytest.param("recover old --yes", marks=pytest.mark.full)]
+)
 def test_password_that_changes_with_a_restore_is_retired(machine: Machine, command: str) -> None:
     node = machine.start("--bind 127.0.0.1 --requirepass old")
     assert machine.cli("-a old acl setuser default >old") == "OK"
@@ -68,7 +70,7 @@ def test_password_that_changes_with_a_restore_is_retired(machine: Machine, comma
     if command.startswith("recover"):
         (machine.directory / "kvcluster").rename(machine.directory / "old")
     else:
-        assert "1 key" in machine.run(*COMMAND[:-1], "backup", "./old", "--data-dir", "kvcluster")
+        assert "1 key" in machine.kvcluster("backup ./old --data-dir kvcluster")
     rebuild = machine.spawn([*COMMAND[:-1], *command.split(), "--data-dir", "kvcluster"])
     assert rebuild.wait(HANG_SECONDS) == 0, machine.log()
     machine.start("--requirepass new")

@@ -43,7 +43,7 @@ def machine(monkeypatch: pytest.MonkeyPatch) -> Iterator[Machine]:
         yield Machine(directory, cleanup)
 
 
-def kvcluster(machine: Machine, command: str) -> str:
+def in_shell(machine: Machine, command: str) -> str:
     return machine.run("sh", "-c", f"{KVCLUSTER} {command}")
 
 
@@ -68,10 +68,13 @@ def on_node(machine: Machine, options: str, command: str, **variables: str) -> s
 def follow_advice(machine: Machine, options: str) -> None:
     assert machine.spawn([*COMMAND, *shlex.split(options)]).wait(HANG_SECONDS) == 3
     (command,) = re.findall("`kvcluster (.*?)`", machine.log())
-    assert "restored into" in kvcluster(machine, command)
+    assert "restored into" in machine.kvcluster(command)
 
 
-@pytest.mark.parametrize("options", ["", AOF, CUSTOM])
+@pytest.mark.parametrize(
+    "options",
+    [pytest.param("", marks=pytest.mark.full), pytest.param(AOF, marks=pytest.mark.full), CUSTOM],
+)
 def test_swaps_in_both_directions_keep_every_write(machine: Machine, options: str) -> None:
     assert on_redis(machine, options, "incr n") == "1"
     assert on_node(machine, options, "incr n") == "2"
@@ -81,10 +84,10 @@ def test_swaps_in_both_directions_keep_every_write(machine: Machine, options: st
     assert on_redis(machine, options, "incr n") == "5"
 
 
-@pytest.mark.parametrize("options", ["", AOF])
+@pytest.mark.parametrize("options", [pytest.param("", marks=pytest.mark.full), AOF])
 def test_check_of_the_stream_encoding_leaves_no_key(machine: Machine, options: str) -> None:
     assert on_node(machine, options, f"xadd stream 1-1 field {'x' * 16_378}") == "1-1"
-    assert "restored into" in kvcluster(machine, "restore dump.rdb --replace")
+    assert "restored into" in machine.kvcluster("restore dump.rdb --replace")
     assert on_node(machine, options, "keys '*'") == "stream"
     assert on_redis(machine, options, "keys '*'") == "stream"
 
@@ -165,7 +168,7 @@ def test_linked_dump_changes_its_owner(machine: Machine) -> None:
     assert (machine.directory / "dump.rdb").stat().st_uid == (999 if IS_ROOT else os.geteuid())
 
 
-@pytest.mark.parametrize("when", ["running", "stopped"])
+@pytest.mark.parametrize("when", ["running", pytest.param("stopped", marks=pytest.mark.full)])
 def test_dump_that_was_copied_back_is_restored(machine: Machine, when: str) -> None:
     node = machine.start(AOF)
     machine.cli("incr n")
@@ -180,20 +183,20 @@ def test_dump_that_was_copied_back_is_restored(machine: Machine, when: str) -> N
     assert on_node(machine, "--dir replaced --dbfilename '' --appenddirname x", "get n") == "2"
 
 
-@pytest.mark.parametrize("save", ["backup take", "export"])
+@pytest.mark.parametrize("save", ["backup take", pytest.param("export", marks=pytest.mark.full)])
 def test_restore_reads_standard_input(machine: Machine, save: str) -> None:
     restore = "restore - --replace --data-dir 'my dir/kvcluster'"
     node = machine.start(CUSTOM, KVSTORE_ID="2", KVSTORE_ADVERTISE="localhost")
     machine.cli("incr n")
-    kvcluster(machine, f"{save} saved")
+    machine.kvcluster(f"{save} saved")
     machine.cli("incr n")
-    assert "is in use" in kvcluster(machine, f"{restore} <saved")
+    assert "is in use" in in_shell(machine, f"{restore} <saved")
     stop(node)
     before = set(machine.directory.glob("my dir/*"))
     (machine.directory / "cut").write_bytes((machine.directory / "saved").read_bytes()[:-10])
-    assert "truncated" in kvcluster(machine, f"{restore} <cut")
+    assert "truncated" in in_shell(machine, f"{restore} <cut")
     assert set(machine.directory.glob("my dir/*")) == before
-    assert "1 key" in kvcluster(machine, f"{restore} <saved")
+    assert "1 key" in in_shell(machine, f"{restore} <saved")
     assert on_redis(machine, CUSTOM, "get n") is None
     assert on_node(machine, CUSTOM, "get n", KVSTORE_ID="2") == "1"
 
@@ -211,17 +214,17 @@ def test_killed_restore_leaves_old_or_new_data(machine: Machine, name: str, expe
 
 
 def test_restore_moves_only_a_data_directory(machine: Machine) -> None:
-    assert "not a data directory" in kvcluster(machine, "restore saved --replace --data-dir .")
+    assert "not a data directory" in machine.kvcluster("restore saved --replace --data-dir .")
 
 
 def test_restore_does_not_guess_the_data_directory(machine: Machine) -> None:
     on_node(machine, "", "incr n")
     (machine.directory / "kvcluster").rename(machine.directory / "my dir/kvcluster")
-    assert "name the stopped node's directory" in kvcluster(machine, "restore dump.rdb --replace")
+    assert "name the stopped node's directory" in machine.kvcluster("restore dump.rdb --replace")
 
 
 def test_node_starts_after_recover(machine: Machine) -> None:
     on_node(machine, AOF, "incr n", KVSTORE_ADVERTISE="localhost")
     (machine.directory / "kvcluster").rename(machine.directory / "damaged")
-    assert "next: " in kvcluster(machine, "recover damaged --data-dir kvcluster --yes")
+    assert "next: " in machine.kvcluster("recover damaged --data-dir kvcluster --yes")
     assert on_node(machine, AOF, "get n") == "1"

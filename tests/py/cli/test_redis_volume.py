@@ -31,7 +31,13 @@ def info(machine: Machine, name: str) -> int:
 
 
 @pytest.mark.parametrize(
-    ("value_bytes", "pipeline"), [(100, 32), (1400, 128), (2100, 32), (500_000, 1)]
+    ("value_bytes", "pipeline"),
+    [
+        pytest.param(100, 32, marks=pytest.mark.full),
+        pytest.param(1400, 128, marks=pytest.mark.full),
+        (2100, 32),
+        pytest.param(500_000, 1, marks=pytest.mark.full),
+    ],
 )
 def test_cache_evicts_and_keeps_its_quota(
     machine: Machine, value_bytes: int, pipeline: int
@@ -67,7 +73,7 @@ def test_cache_that_fits_is_healthy(machine: Machine) -> None:
     mount(machine, "512m")
     machine.start(f"{CACHE} --bind 127.0.0.1")
     assert machine.cli("", "set k v\nsave").split() == ["OK"] * 2
-    assert "is healthy" in machine.run(*COMMAND[:-1], "status", "--nodes", "127.0.0.1:6379")
+    assert "is healthy" in machine.kvcluster("status --nodes 127.0.0.1:6379")
 
 
 def test_stored_quota_overrides_the_reduced_one(machine: Machine) -> None:

@@ -42,7 +42,9 @@ def test_ctrl_c_ends_each_kind_of_subscription(
         assert terminal.wait_for_exit() == 0
 
 
-@pytest.mark.parametrize("fault", ["kill", "pause", "partition"])
+@pytest.mark.parametrize(
+    "fault", ["kill", pytest.param("pause", marks=pytest.mark.full), "partition"]
+)
 def test_subscription_survives_failover(
     managed: ShellDriver, fault: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:

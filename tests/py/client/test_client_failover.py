@@ -16,6 +16,7 @@ from kvcluster.client import attempts
 from kvcluster.client.connection import FailoverConnection
 from tests.py.support.both_clients import both_clients, maybe_await, using
 from tests.py.support.clusters import StartCluster
+from tests.py.support.effort import sized
 
 
 @pytest.fixture
@@ -50,7 +51,7 @@ async def increment(client: Any, key: str, method: str) -> list[int]:
         return [value]
 
 
-def test_increments_are_exact_through_twenty_kills(cluster: LocalCluster) -> None:
+def test_increments_are_exact_through_repeated_kills(cluster: LocalCluster) -> None:
     methods = ("command", "pipeline", "transaction", "watch", "script")
     # Each key has two competing writers. One is pinned to a node, so follower kills affect it too.
     writers = [
@@ -75,7 +76,7 @@ def test_increments_are_exact_through_twenty_kills(cluster: LocalCluster) -> Non
     with ThreadPoolExecutor(len(writers)) as threads:
         futures = [threads.submit(asyncio.run, write(*writer)) for writer in writers]
         try:
-            for kill in range(20):
+            for kill in range(sized(brief=6, full=20)):
                 cluster.wait_for(all_advanced(), what="increments")
                 leader = cluster.wait_for_leader()
                 victim = leader % 3 + 1 if kill % 3 == 2 else leader

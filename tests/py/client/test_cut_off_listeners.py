@@ -8,6 +8,7 @@ from typing import Any
 import hiredis
 import pytest
 
+import kvcluster
 from kvcluster import LocalCluster, Unavailable
 from kvcluster.recipes.asyncio import Lock
 from tests.campaigns.harness.resp import ClosedError, Connection
@@ -21,6 +22,17 @@ LISTENERS = {
     "watcher": ["KV.WATCH key"],
     "tracking": ["CLIENT TRACKING ON", "GET key"],
 }
+# A node closes its listeners only after 5 s, so a brief run uses one client in such a test.
+mainly_blocking = pytest.mark.parametrize(
+    "api",
+    [kvcluster, pytest.param(kvcluster.asyncio, marks=pytest.mark.full)],
+    ids=["blocking", "asyncio"],
+)
+mainly_asyncio = pytest.mark.parametrize(
+    "api",
+    [pytest.param(kvcluster, marks=pytest.mark.full), kvcluster.asyncio],
+    ids=["blocking", "asyncio"],
+)
 
 
 class Listener(Connection):
@@ -87,6 +99,7 @@ def test_cut_off_follower_closes_listeners(cluster: LocalCluster) -> None:
         assert bystander.client_id() == bystander_id
 
 
+@pytest.mark.full
 def test_election_closes_no_listener(cluster: LocalCluster) -> None:
     leader = cluster.wait_for_leader()
     first, second = (node for node in cluster.ids if node != leader)
@@ -99,8 +112,8 @@ def test_election_closes_no_listener(cluster: LocalCluster) -> None:
         assert notified(cluster, second, on_second) == set(LISTENERS)
 
 
-@both_clients
-@pytest.mark.parametrize("mode", ["proxy", "reject"])
+@mainly_blocking
+@pytest.mark.parametrize("mode", ["proxy", pytest.param("reject", marks=pytest.mark.full)])
 async def test_subscriber_leaves_cut_off_leader(
     api: Any, mode: str, start_cluster: StartCluster
 ) -> None:
@@ -116,7 +129,7 @@ async def test_subscriber_leaves_cut_off_leader(
         await assert_subscribed(cluster, cut_off(cluster, leader), subscriber)
 
 
-@both_clients
+@mainly_asyncio
 async def test_subscriber_that_may_not_read_leaves_cut_off_home(
     api: Any, cluster: LocalCluster
 ) -> None:
@@ -135,7 +148,7 @@ async def test_subscriber_that_may_not_read_leaves_cut_off_home(
         await assert_subscribed(cluster, cut_off(cluster, home), subscriber)
 
 
-@both_clients
+@mainly_asyncio
 async def test_first_subscription_leaves_cut_off_node(api: Any, cluster: LocalCluster) -> None:
     leader = cluster.wait_for_leader()
     async with (
@@ -149,7 +162,7 @@ async def test_first_subscription_leaves_cut_off_node(api: Any, cluster: LocalCl
         await assert_subscribed(cluster, successor, subscriber)
 
 
-@both_clients
+@mainly_blocking
 async def test_subscriber_reports_outage_and_recovers(api: Any, cluster: LocalCluster) -> None:
     leader = cluster.wait_for_leader()
     async with using(api.Client(cluster.nodes, timeout=3)) as kv, using(kv.pubsub()) as subscriber:

@@ -9,7 +9,9 @@ from tests.campaigns.harness.resp import Connection
 from tests.py.support.both_clients import both_clients, maybe_await, using
 
 
-@pytest.mark.parametrize("commit", [["EXEC"], ["KV.ONCE", "client", "1", "EXEC"]])
+@pytest.mark.parametrize(
+    "commit", [["EXEC"], pytest.param(["KV.ONCE", "client", "1", "EXEC"], marks=pytest.mark.full)]
+)
 def test_watch_during_outage_aborts_transaction(cluster: LocalCluster, commit: list[str]) -> None:
     leader = cluster.wait_for_leader()
     followers = [node for node in cluster.ids if node != leader]

@@ -65,6 +65,7 @@ def test_backup_and_restore(tmp_path: Path) -> None:
     assert "after" not in lines
 
 
+@pytest.mark.full
 def test_archive_recovers_from_flushall(tmp_path: Path) -> None:
     assert "hello" in run_script(tmp_path, ARCHIVE_SCRIPT)
 

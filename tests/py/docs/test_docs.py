@@ -73,6 +73,7 @@ def site(repository: Path, tmp_path_factory: pytest.TempPathFactory) -> Path:
     return site
 
 
+@pytest.mark.full
 def test_pages_load_no_external_resources(site: Path) -> None:
     pages = sorted(site.rglob("*.html"))
     assert len(pages) > 15
@@ -113,6 +114,7 @@ def test_link_targets_outside_the_site_exist(sources: list[Path]) -> None:
     assert [f"{page}: {link}" for page, link in links if not link_exists(page, link)] == []
 
 
+@pytest.mark.full
 def test_python_reference_covers_all_exports(site: Path) -> None:
     import kvcluster
 
@@ -123,6 +125,7 @@ def test_python_reference_covers_all_exports(site: Path) -> None:
     assert missing == []
 
 
+@pytest.mark.full
 def test_cpp_reference_builds_without_warnings(repository: Path, tmp_path: Path) -> None:
     settings = (repository / ".ci" / "Doxyfile").read_text()
     settings += f"\nINPUT = cpp/raft\nOUTPUT_DIRECTORY = {tmp_path}\n"

@@ -104,7 +104,9 @@ def check_output(shell: Shell, command: str, expected: list[str]) -> bool:
     return True
 
 
-@pytest.mark.parametrize("leader", [1, 2, 3])
+@pytest.mark.parametrize(
+    "leader", [pytest.param(1, marks=pytest.mark.full), 2, pytest.param(3, marks=pytest.mark.full)]
+)
 def test_the_documented_output_is_correct_for_any_leader(
     leader: int, repository: Path, shell: Shell, ports: list[ReservedPort]
 ) -> None:

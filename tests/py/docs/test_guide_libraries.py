@@ -149,7 +149,9 @@ def kill_leader_under_load(cluster: LocalCluster, client: Client, counter: str) 
     return leader
 
 
-@pytest.mark.parametrize(("command", "workers"), [("worker", 1), ("worker-pool", 2)])
+@pytest.mark.parametrize(
+    ("command", "workers"), [("worker", 1), pytest.param("worker-pool", 2, marks=pytest.mark.full)]
+)
 def test_rq_runs_each_job_once_through_leader_kills(
     project: Project, cluster: LocalCluster, client: Client, command: str, workers: int
 ) -> None:

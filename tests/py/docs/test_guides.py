@@ -40,6 +40,7 @@ def test_module_command_prints_documented_error(sandbox: Sandbox, cluster: Local
     assert sandbox.run(with_ports(command, cluster)).splitlines()[0] == error
 
 
+@pytest.mark.full
 def test_job_queue_walkthrough_finishes_all_jobs(sandbox: Sandbox) -> None:
     script = "".join(blocks("job-queues.md", "bash"))
     # Uses the installed RQ, free ports and shorter jobs. Kills the leader once the worker is busy.

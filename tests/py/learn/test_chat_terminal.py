@@ -13,10 +13,11 @@ import pytest
 from kvcluster import LocalCluster
 from kvcluster.learn.chat.message import decode, room_key
 from tests.py.support.clusters import StartCluster
+from tests.py.support.effort import sized
 from tests.py.support.pty_terminal import Terminal, wait
 
-DURATION_SECONDS = 4.0
-BACKGROUND_MESSAGES = 400
+DURATION_SECONDS = sized(brief=1.0, full=4.0)
+BACKGROUND_MESSAGES = sized(brief=100, full=400)
 
 
 @pytest.fixture

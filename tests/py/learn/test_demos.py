@@ -13,6 +13,7 @@ from kvcluster.cli.app import app
 from kvcluster.learn.demo import concurrent
 from kvcluster.learn.demo.basic import BasicDemo
 from kvcluster.learn.demo.catalog import DEMOS
+from kvcluster.learn.demo.chat import ChatDemo
 from kvcluster.learn.demo.script import Demo, StepResult, start_nodes, step
 
 
@@ -46,7 +47,10 @@ def lines_with_reprs(text: str) -> list[str]:
     return [line for line in text.splitlines() if pattern.search(line)]
 
 
-@pytest.mark.parametrize("demo_class", DEMOS)
+@pytest.mark.parametrize(
+    "demo_class",
+    [pytest.param(demo, marks=pytest.mark.full) if demo is ChatDemo else demo for demo in DEMOS],
+)
 @pytest.mark.usefixtures("data_in_memory")
 def test_demo_passes_and_writes_result_files(demo_class: type[Demo], tmp_path: Path) -> None:
     results: list[StepResult] = []

@@ -7,6 +7,7 @@ import signal
 import subprocess
 import sys
 from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 
 import httpx2
@@ -66,9 +67,9 @@ class LabProcess:
         return self.process.returncode, output
 
 
-@pytest.fixture
-def lab(tmp_path: Path) -> Iterator[LabProcess]:
-    started = LabProcess(tmp_path)
+@contextmanager
+def running_lab(directory: Path) -> Iterator[LabProcess]:
+    started = LabProcess(directory)
     try:
         yield started
     finally:
@@ -77,7 +78,33 @@ def lab(tmp_path: Path) -> Iterator[LabProcess]:
 
 
 @pytest.fixture
-def page(lab: LabProcess, chromium: Browser) -> Iterator[Page]:
+def lab(tmp_path: Path) -> Iterator[LabProcess]:
+    with running_lab(tmp_path) as started:
+        yield started
+
+
+@pytest.fixture(scope="module")
+def shared_lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LabProcess]:
+    """A lab for tests that start no load and leave the cluster healthy."""
+    with running_lab(tmp_path_factory.mktemp("lab")) as started:
+        yield started
+
+
+@pytest.fixture
+def page(shared_lab: LabProcess, chromium: Browser) -> Iterator[Page]:
+    with opened(shared_lab, chromium) as page:
+        yield page
+
+
+@pytest.fixture
+def own_page(lab: LabProcess, chromium: Browser) -> Iterator[Page]:
+    """The page of a lab that no other test uses."""
+    with opened(lab, chromium) as page:
+        yield page
+
+
+@contextmanager
+def opened(lab: LabProcess, chromium: Browser) -> Iterator[Page]:
     context = chromium.new_context()
     context.set_default_timeout(HANG_SECONDS * 1000)
     page = context.new_page()
@@ -103,7 +130,8 @@ def wait_for_leader(page: Page) -> str:
     return line.inner_text().split()[-1]
 
 
-def test_write_survives_failover_and_partition(page: Page) -> None:
+def test_write_survives_failover_and_partition(own_page: Page) -> None:
+    page = own_page
     old = wait_for_leader(page)
     expect(page.locator('.node[data-state="leader"]')).to_have_count(1)
     page.get_by_label("Key").fill("person")
@@ -151,7 +179,8 @@ def node_statuses(page: Page) -> dict[str, NodeStatus]:
     return statuses
 
 
-def test_panels_match_node_statuses_after_failover(page: Page) -> None:
+def test_panels_match_node_statuses_after_failover(own_page: Page) -> None:
+    page = own_page
     charts = page.locator("#charts")
     expect(charts).to_contain_text("No writes")
     page.get_by_label("Load").select_option("100")
@@ -284,8 +313,8 @@ def test_sigint_stops_the_server_and_the_nodes(lab: LabProcess, tmp_path: Path) 
     assert list(tmp_path.iterdir()) == []
 
 
-def test_port_in_use_is_reported(lab: LabProcess) -> None:
-    port = re.search(r":(\d+)/", lab.address)
+def test_port_in_use_is_reported(shared_lab: LabProcess) -> None:
+    port = re.search(r":(\d+)/", shared_lab.address)
     assert port is not None
     result = capture(*KVCLUSTER, "lab", "--port", port[1])
     assert result.returncode == 1

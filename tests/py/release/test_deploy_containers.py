@@ -39,6 +39,7 @@ def test_image_build_packages_match_dev_script(dockerfile: str, repository: Path
     assert set(installed.split()) - {"python3-dev"} == set(listed.split()) - dev_only
 
 
+@pytest.mark.full
 def test_image_copies_enough_to_configure_build(
     build_context: set[str], repository: Path, tmp_path: Path
 ) -> None:

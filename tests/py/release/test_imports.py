@@ -39,6 +39,7 @@ def test_every_exported_name_exists(name: str) -> None:
     assert not hasattr(package, "LocalKluster")
 
 
+@pytest.mark.full
 def test_mypy_accepts_exported_names_and_rejects_misspelled_ones(tmp_path: Path) -> None:
     program = "\n".join(
         f"from {package} import {name}"

@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import TypeVar
 
 from kvcluster.testing.waiting import wait_until
-from tests.py.support.processes import HANG_SECONDS
+from tests.py.support.processes import HANG_SECONDS, kvcluster
 
 T = TypeVar("T")
 COMMAND = [sys.executable, "-m", "kvcluster", "redis-server"]
@@ -34,6 +34,8 @@ class Machine:
         assert holder.stdout.readline(), "cannot create a network namespace"
         user = [] if IS_ROOT else ["--user", "--preserve-credentials"]
         self._enter = ["nsenter", f"--target={holder.pid}", "--net", "--mount", "--wd", *user]
+        kinds = ["net", "mnt"] if IS_ROOT else ["user", "net", "mnt"]
+        self._namespaces = [f"/proc/{holder.pid}/ns/{kind}" for kind in kinds]
 
     def spawn(self, command: list[str], stdin: str = "", **env: str) -> subprocess.Popen[bytes]:
         (self.directory / "stdin").write_text(stdin)
@@ -85,6 +87,11 @@ class Machine:
             text=True,
             check=False,
         ).stdout.strip()
+
+    def kvcluster(self, command: str) -> str:
+        """Like `run` for the `kvcluster` command, but saves the time of its imports."""
+        result = kvcluster(*shlex.split(command), cwd=self.directory, namespaces=self._namespaces)
+        return (result.stdout + result.stderr).strip()
 
     def cli(self, command: str, stdin: str = "") -> str:
         return self.run("redis-cli", "--no-auth-warning", *shlex.split(command), stdin=stdin)

@@ -8,7 +8,7 @@ import signal
 import subprocess
 import sys
 import warnings
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from functools import cache
 from pathlib import Path
@@ -55,16 +55,19 @@ def _fork_server() -> subprocess.Popen[str]:
 
 
 def kvcluster(
-    *args: object, cwd: Path | None = None, stdin: str = ""
+    *args: object, cwd: Path | None = None, stdin: str = "", namespaces: Sequence[str] = ()
 ) -> subprocess.CompletedProcess[str]:
-    """Runs the command in a process of its own, whose streams are files. Not thread-safe."""
+    """Runs the command in a process of its own, whose streams are files. Not thread-safe.
+
+    `namespaces` lists the files in /proc of the namespaces that the process joins.
+    """
     server, argv = _fork_server(), ["kvcluster", *map(str, args)]
     assert server.stdout is not None
     with ExitStack() as stack:
         files = [stack.enter_context(os.fdopen(os.memfd_create("stream"))) for _ in range(3)]
         streams = [Path(f"/proc/{os.getpid()}/fd/{file.fileno()}") for file in files]
         streams[0].write_text(stdin)
-        request = argv, (cwd or Path()).absolute(), dict(os.environ), streams
+        request = argv, (cwd or Path()).absolute(), dict(os.environ), streams, namespaces
         try:
             print(json.dumps(request, default=str), file=server.stdin, flush=True)
             code = int(server.stdout.readline())

@@ -13,6 +13,7 @@ from kvcluster.testing.chaos.clients import Workload
 from kvcluster.testing.chaos.faults import InjectedFault, Injector
 from kvcluster.testing.chaos.verdict import check_counters, check_linearizability, check_progress
 from kvcluster.testing.local_cluster import LocalCluster
+from tests.py.support.effort import sized
 
 
 def test_plan_is_deterministic() -> None:
@@ -144,12 +145,13 @@ def test_every_kind_of_call_succeeds_without_faults(cluster: LocalCluster) -> No
 
 @pytest.mark.usefixtures("data_in_memory")
 def test_short_run_passes_all_checks(tmp_path: Path) -> None:
+    seconds, faults, calls = sized(brief=(8, 5, 270), full=(15, 10, 500))
     report = run_chaos(
-        ChaosOptions(seed=20, seconds=15, interval_seconds=0.8, artifacts=tmp_path / "kept")
+        ChaosOptions(seed=20, seconds=seconds, interval_seconds=0.8, artifacts=tmp_path / "kept")
     )
     assert report.passed, report.text()
-    assert len(report.faults) >= 10, report.text()
-    assert report.outcomes()["ok"] > max(500, len(report.calls) / 2), report.text()
+    assert len(report.faults) >= faults, report.text()
+    assert report.outcomes()["ok"] > max(calls, len(report.calls) / 2), report.text()
     succeeded = (call for call in report.calls if call.outcome is Outcome.OK)
     kinds = {action.kind.value for call in succeeded for action in call.actions}
     assert {"read_collection", "write_collection"} <= kinds

@@ -11,6 +11,7 @@ import redis
 
 from kvcluster import LocalCluster
 from tests.py.support.clusters import CALL_SECONDS, PatientCluster, StartCluster
+from tests.py.support.effort import sized
 
 
 def connect(cluster: LocalCluster, protocol: int = 3) -> redis.Redis:
@@ -61,7 +62,7 @@ LOSSES: dict[str, tuple[Action, Action]] = {
 }
 
 
-@pytest.mark.parametrize("loss", LOSSES)
+@pytest.mark.parametrize("loss", sized(brief=["kill", "isolate"], full=list(LOSSES)))
 def test_url_survives_loss_of_two_leaders_in_turn(cluster: LocalCluster, loss: str) -> None:
     lose, recover = LOSSES[loss]
     with connect(cluster) as client:

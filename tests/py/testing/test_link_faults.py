@@ -16,6 +16,7 @@ from kvcluster.testing.link_faults import NO_FAULTS, Channel, LinkQuality
 from kvcluster.testing.link_proxy import LinkProxy
 from kvcluster.testing.waiting import wait_until
 from tests.py.support.clusters import StartCluster, follower_of
+from tests.py.support.effort import sized
 from tests.py.support.processes import forked_child
 from tests.py.support.timing import BEYOND_ELECTION_MS, SHORT_ELECTION_MS
 
@@ -241,7 +242,7 @@ def test_large_values_on_slow_links_cause_no_election(
     """Heartbeats queue behind entries, so a partial frame must count as a heartbeat."""
     term = cluster.status(cluster.wait_for_leader()).term
     cluster.bandwidth(1_000_000 / (BEYOND_ELECTION_MS / 1000))
-    for number in range(5):
+    for number in range(sized(brief=2, full=5)):
         client.put(f"k{number}", b"x" * 1_000_000)
     assert cluster.status(cluster.wait_for_leader()).term == term
 

@@ -61,9 +61,9 @@ def wait_for_exit(pids: list[int]) -> None:
     "epilogue",
     [
         "cluster.close()",
-        "sys.exit(3)",
+        pytest.param("sys.exit(3)", marks=pytest.mark.full),
         "raise RuntimeError",
-        "os._exit(1)",
+        pytest.param("os._exit(1)", marks=pytest.mark.full),
         "os.kill(os.getpid(), signal.SIGKILL)",
         CRASH_DURING_STOP,
         CLOSE_WITH_LIVE_CHILD,

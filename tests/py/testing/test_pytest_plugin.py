@@ -7,9 +7,15 @@ import pytest
 
 pytest_plugins = ["pytester"]
 
-# pytest finds the plugin only if the package is installed.
+# pytest finds the plugin by the name of its entry point only if the package is installed.
 INSTALLED = any(point.name == "kvcluster" for point in entry_points(group="pytest11"))
-PLUGIN_ARGS = [] if INSTALLED else ["-p", "kvcluster.testing.pytest_plugin"]
+PLUGIN_ARGS = ["-p", "kvcluster" if INSTALLED else "kvcluster.testing.pytest_plugin"]
+
+
+@pytest.fixture(autouse=True)
+def no_other_plugins(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Loading all installed plugins would take most of the time of each test."""
+    monkeypatch.setenv("PYTEST_DISABLE_PLUGIN_AUTOLOAD", "1")
 
 
 def run(pytester: pytest.Pytester, source: str, *options: str) -> pytest.RunResult:
