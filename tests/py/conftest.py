@@ -19,6 +19,7 @@ from kvcluster.cli.shell import cluster_builtins, general_builtins
 from tests.campaigns.harness.processes import free_port
 from tests.py.support.clusters import PatientCluster, StartCluster
 from tests.py.support.docs_sandbox import Sandbox
+from tests.py.support.effort import sized
 from tests.py.support.processes import HANG_SECONDS
 from tests.py.support.repository import ROOT
 from tests.py.support.shell_driver import ShellDriver
@@ -28,13 +29,13 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption(
         "--growth-seconds",
         type=float,
-        default=15,
+        default=sized(brief=3, full=15),
         help="how long random commands try to fill small disks",
     )
     parser.addoption(
         "--power-cuts",
         type=int,
-        default=4,
+        default=sized(brief=2, full=4),
         help="number of times to kill all nodes under load (test_power_cut.py)",
     )
     parser.addoption(
@@ -46,7 +47,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption(
         "--token-kills",
         type=int,
-        default=3,
+        default=sized(brief=1, full=3),
         help="number of kills of a random node under a pool of tokens (test_token_pool.py)",
     )
     parser.addoption(

@@ -86,7 +86,7 @@ def write_files(files: Path) -> dict[str, str]:
         LocalCluster(
             nodes=1,
             faults=False,
-            election_timeout_ms=(1000, 2000),
+            election_timeout_ms=(1000, 1200),
             options=OPTIONS,
             node_options={1: {"priority": 1}},
         ) as cluster,

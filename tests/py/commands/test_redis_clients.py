@@ -24,6 +24,7 @@ from kvcluster.native.binaries import find_binary
 from tests.campaigns.harness.processes import in_background, killed_on_exit
 from tests.campaigns.harness.resp import Connection
 from tests.py.support.clusters import StartCluster
+from tests.py.support.effort import sized
 from tests.py.support.processes import run_tool
 from tests.py.support.repository import import_ci_script
 
@@ -136,8 +137,9 @@ def test_any_node_continues_scan(shared_cluster: LocalCluster) -> None:
 def test_large_value_round_trip_and_size_limit(start_cluster: StartCluster) -> None:
     cluster = start_cluster(faults=False)
     leader = cluster.wait_for_leader()
+    follower = leader % 3 + 1
     value = os.urandom(16 << 20)
-    for node in (leader, leader % 3 + 1):
+    for node in sized(brief=[follower], full=[leader, follower]):
         with cluster.node_client(node) as connection:
             assert connection.set("large", value) is True
             assert connection.get("large") == value
@@ -225,7 +227,9 @@ def test_redis_cli_shows_argument_hints(port: int, args: tuple[str, ...], tmp_pa
     os.close(terminal)
 
 
-@pytest.mark.parametrize(("depth", "requests"), [(1, 2_000), (16, 20_000)])
+@pytest.mark.parametrize(
+    ("depth", "requests"), sized(brief=[(1, 400), (16, 4_000)], full=[(1, 2_000), (16, 20_000)])
+)
 def test_redis_benchmark_completes(port: int, depth: int, requests: int) -> None:
     args = f"-p {port} -t ping,set,get,incr,mset -c 20 -P {depth} -n {requests} -r 1000 -d 100 -q"
     result = run_tool("redis-benchmark", *args.split())

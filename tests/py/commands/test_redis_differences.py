@@ -38,8 +38,9 @@ from tests.py.support.differential_notifications import (
 )
 from tests.py.support.differential_sequences import ACL_SCRIPT, SCRIPT, SUBSCRIBER_SCRIPT
 from tests.py.support.differential_streams import TIMED, stream_commands, without_times
+from tests.py.support.effort import sized
 
-SEEDS = range(int(os.environ.get("KVCLUSTER_SEEDS", "20")))
+SEEDS = range(int(os.environ.get("KVCLUSTER_SEEDS", sized(brief="3", full="20"))))
 COMMANDS_PER_SEED = 400
 
 

@@ -189,7 +189,15 @@ def test_fault_injection_requires_faults_option(start_cluster: StartCluster) -> 
         cluster.heal()
 
 
-@pytest.mark.parametrize("free_bytes", [3, 20_000, 60_000, 150_000])
+@pytest.mark.parametrize(
+    "free_bytes",
+    [
+        pytest.param(3, marks=pytest.mark.full),
+        pytest.param(20_000, marks=pytest.mark.full),
+        pytest.param(60_000, marks=pytest.mark.full),
+        150_000,
+    ],
+)
 def test_disk_full_during_checkpoint_loses_no_data(
     start_cluster: StartCluster, free_bytes: int
 ) -> None:

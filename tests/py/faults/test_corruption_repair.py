@@ -29,7 +29,15 @@ def wait_until_repaired(cluster: LocalCluster, node: int) -> None:
     cluster.assert_hashes_equal()
 
 
-@pytest.mark.parametrize("offset", [16, 600, 1500, 3000])
+@pytest.mark.parametrize(
+    "offset",
+    [
+        pytest.param(16, marks=pytest.mark.full),
+        600,
+        pytest.param(1500, marks=pytest.mark.full),
+        pytest.param(3000, marks=pytest.mark.full),
+    ],
+)
 @pytest.mark.usefixtures("data_in_memory")
 def test_corrupt_log_is_repaired_automatically(
     cluster: LocalCluster, client: Client, offset: int
@@ -48,7 +56,16 @@ def test_corrupt_log_is_repaired_automatically(
     assert client.get("key7") == b"value 7"
 
 
-@pytest.mark.parametrize("page", [1, 2, 3, 5, 8])
+@pytest.mark.parametrize(
+    "page",
+    [
+        1,
+        pytest.param(2, marks=pytest.mark.full),
+        3,
+        pytest.param(5, marks=pytest.mark.full),
+        pytest.param(8, marks=pytest.mark.full),
+    ],
+)
 def test_corrupt_checkpoint_is_repaired_automatically(
     start_cluster: StartCluster, page: int
 ) -> None:

@@ -15,6 +15,7 @@ import pytest
 from kvcluster import Client, KvError, LocalCluster
 from kvcluster.testing.disk_faults import Operation, When
 from tests.py.support.clusters import PatientCluster
+from tests.py.support.effort import sized
 
 pytestmark = pytest.mark.usefixtures("data_in_memory")
 
@@ -106,7 +107,8 @@ def test_crash_at_any_operation_keeps_acknowledged_writes(
         operations = cluster.disk_counters(1).operations - before
         assert operations > 100, "expected writes, syncs, checkpoints and segment rotation"
         crashes = 0
-        for number, when in crash_points(operations, 40, all_points):
+        sample = sized(brief=16, full=40)
+        for number, when in crash_points(operations, sample, all_points):
             cluster.crash_at(1, number, when=when)
             run_workload(cluster, written)
             crashes += cluster.exit_code(1) is not None
@@ -114,7 +116,7 @@ def test_crash_at_any_operation_keeps_acknowledged_writes(
             cluster.restart(1)
             cluster.wait_for_leader()
             written.check(records(cluster, 1), f"operation {number}, {when.name}")
-        assert crashes > 25
+        assert crashes > sample * 5 // 8
 
 
 @pytest.mark.timeout(3600)

@@ -2,13 +2,16 @@
 
 import re
 import shutil
+from collections.abc import Iterator
 from pathlib import Path
+from tempfile import TemporaryDirectory
 
 import pytest
 
 from kvcluster import Corruption, LocalCluster, NodeFailed
 from kvcluster.admin import recovery
 from tests.py.support.clusters import PatientCluster, StartCluster
+from tests.py.support.effort import sized
 from tests.py.support.processes import kvcluster
 
 BLOCK = 4096
@@ -35,8 +38,9 @@ def fill(cluster: LocalCluster, saved: int = SAVED) -> Path:
 
 def count_writes(directory: Path) -> int:
     """Starts a node, and checks that it has a prefix of the writes and accepts another."""
+    options = OPTIONS | {"primary": True}  # A primary does not wait for an election timeout.
     with (
-        PatientCluster(1, directory=directory, faults=False, options=OPTIONS) as cluster,
+        PatientCluster(1, directory=directory, faults=False, options=options) as cluster,
         cluster.client() as client,
     ):
         count = client.dbsize()
@@ -56,20 +60,33 @@ def damage_write(data_dir: Path, number: int) -> None:
         file.write_bytes(file.read_bytes().replace(value(number), value(number).upper()))
 
 
+def block_offsets(data: bytes) -> list[int]:
+    """Returns the blocks to damage. A sample includes the first and the last block."""
+    offsets = range(0, len(data.rstrip(b"\0")), BLOCK)
+    return sorted({*offsets[:: sized(brief=16, full=1)], *offsets[-1:]})
+
+
+@pytest.fixture
+def scratch(data_in_memory: None) -> Iterator[Path]:
+    """A directory in memory, because each start of a node waits for several syncs."""
+    with TemporaryDirectory() as directory:
+        yield Path(directory)
+
+
 @pytest.mark.timeout(3600)  # Starts a node for each block.
 @pytest.mark.parametrize("compacted", [False, True])
 def test_every_block_of_every_file(
-    start_cluster: StartCluster, tmp_path: Path, compacted: bool
+    scratch: Path, start_cluster: StartCluster, compacted: bool
 ) -> None:
     options = OPTIONS | ({"retained-log-bytes": 0} if compacted else {})
     original = fill(start_cluster(nodes=1, faults=False, options=options))
     segments = sorted(original.glob("wal/segment-*"))
     assert segments[0].name.endswith("01") != compacted
     last_write = segments[-1].read_bytes().index(value(WRITTEN - 1))
-    copy, recovered = tmp_path / "copy", tmp_path / "recovered"
+    copy, recovered = scratch / "copy", scratch / "recovered"
     for file in filter(Path.is_file, sorted(original.rglob("*"))):
         data = file.read_bytes()
-        for offset in range(0, len(data.rstrip(b"\0")), BLOCK):
+        for offset in block_offsets(data):
             print(file.name, offset)
             for directory in (copy, recovered):
                 shutil.rmtree(directory, ignore_errors=True)

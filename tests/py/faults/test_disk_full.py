@@ -16,9 +16,11 @@ import redis
 from kvcluster import Client, KvError, LocalCluster, StorageError, Unavailable, admin
 from kvcluster.client.replies import mapping
 from kvcluster.native.binaries import find_binary
+from kvcluster.testing.waiting import wait_until
 from tests.py.support.clusters import StartCluster
 
 DISK_BYTES = 20 << 20
+WRITE_BYTES = 30_000
 EXIT_DISK_FULL = 5
 UNSHARE = ["unshare", "--user", "--map-root-user", "--mount"]
 # Runs a node in the test's mount namespace, and mounts its data directory on the first start.
@@ -97,9 +99,11 @@ class SmallCluster:
         else:
             self._ballast(node).unlink()
 
-    def write(self, value_bytes: int = 2000, client: Client | None = None) -> bool:
-        """Writes 30 kB under random keys. Returns whether the write was acknowledged."""
-        keys = [self._random.randbytes(6).hex() for _ in range(30_000 // value_bytes)]
+    def write(
+        self, value_bytes: int = 2000, client: Client | None = None, total_bytes: int = WRITE_BYTES
+    ) -> bool:
+        """Writes values under random keys. Returns whether the write was acknowledged."""
+        keys = [self._random.randbytes(6).hex() for _ in range(total_bytes // value_bytes)]
         value = self._random.randbytes(value_bytes)
         try:
             (client or self.client).mset(dict.fromkeys(keys, value))
@@ -113,17 +117,22 @@ class SmallCluster:
             while not condition():
                 self.write(client=client)
 
-    def fill(self, value_bytes: int = 2000) -> None:
-        """Writes until checkpoints and compaction have freed nothing for three seconds."""
+    def fill(self, value_bytes: int = 2000, step_bytes: int = 6 * WRITE_BYTES) -> None:
+        """Writes until checkpoints and compaction have freed nothing for three seconds.
+
+        Near the quota, a node accepts only about one write per checkpoint, so large writes of
+        `step_bytes` shorten the approach. Writes of the usual size take the remaining space.
+        """
         accepted_at = time.monotonic()
 
         def stays_full() -> bool:
             nonlocal accepted_at
-            while self.write(value_bytes):
+            while self.write(value_bytes, total_bytes=step_bytes) or self.write(value_bytes):
                 accepted_at = time.monotonic()
             return time.monotonic() - accepted_at > 3
 
-        self.cluster.wait_for(stays_full, what="reaching the quota", timeout=120)
+        logs = [self.cluster.log(node) for node in self.cluster.ids]
+        wait_until(stays_full, "reaching the quota", timeout=120, interval=0.1, logs=logs)
 
     def delete_a_third(self) -> None:
         """Deletes every third key, which touches all pages. Attempts a write after each batch."""
@@ -159,7 +168,10 @@ def small(start_cluster: StartCluster, tmp_path: Path) -> Iterator[SmallCluster]
         yield SmallCluster(start_cluster, tmp_path, stack)
 
 
-@pytest.mark.parametrize(("value_bytes", "shared"), [(200, False), (6000, False), (300, True)])
+@pytest.mark.parametrize(
+    ("value_bytes", "shared"),
+    [pytest.param(200, False, marks=pytest.mark.full), (6000, False), (300, True)],
+)
 def test_full_disks_accept_deletes_and_then_writes(
     small: SmallCluster, value_bytes: int, shared: bool
 ) -> None:
@@ -207,7 +219,13 @@ def test_noop_deletes_do_not_fill_disk(small: SmallCluster) -> None:
 
 
 @pytest.mark.parametrize(
-    "command", ["DEL jobs", "LTRIM jobs 0 9", "LPOP jobs 5000", "PEXPIRE jobs 1"]
+    "command",
+    [
+        "LTRIM jobs 0 9",
+        pytest.param("DEL jobs", marks=pytest.mark.full),
+        pytest.param("LPOP jobs 5000", marks=pytest.mark.full),
+        pytest.param("PEXPIRE jobs 1", marks=pytest.mark.full),
+    ],
 )
 def test_shrinking_one_large_list_frees_space(small: SmallCluster, command: str) -> None:
     small.start()
@@ -228,7 +246,7 @@ def test_value_that_would_not_fit_is_rejected(small: SmallCluster) -> None:
 
 def test_max_data_bytes_rejects_growth_in_commands_and_scripts(small: SmallCluster) -> None:
     cluster = small.start(max_data_bytes=1_000_000)
-    small.fill(300)
+    small.fill(300, step_bytes=WRITE_BYTES)
     storage = mapping(cluster.status(cluster.wait_for_leader()).fields["storage"])
     assert storage["quota_exceeded"]
     for args in (["SET", "k", "v"], ["EVAL", "redis.call('SET', 'k', 'v')", "0"]):

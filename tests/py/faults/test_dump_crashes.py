@@ -10,8 +10,12 @@ import pytest
 
 from kvcluster.admin.migration.redis_files import LINK_NAME
 from kvcluster.testing.disk_faults import DiskFaults, When
+from tests.py.support.effort import sized
 from tests.py.support.machine import COMMAND, Machine
 from tests.py.support.processes import HANG_SECONDS
+
+# The distance between the disk operations at which a node is killed.
+STRIDE = sized(brief=4, full=1)
 
 
 @pytest.mark.timeout(3600)
@@ -26,13 +30,13 @@ def test_node_starts_after_a_kill_at_any_step(tmp_path: Path, previous: str) -> 
         node = machine.start("--dir volume", **faults.environment)
         assert machine.cli("save") == "OK"
         other = dump.read_bytes()
-        for step in itertools.count(1):
+        for writes, step in enumerate(itertools.count(1, STRIDE), 1):
             if previous == "other":
                 for file in (*volume.glob("dump.rdb*"), volume / "kvcluster/dumps"):
                     file.unlink(missing_ok=True)
                 dump.write_bytes(other)
                 os.utime(dump, (0, 0))
-            assert machine.cli("incr writes") == str(step)
+            assert machine.cli("incr writes") == str(writes)
             machine.cli(f"--rdb {copy.name}")  # It leaves no checkpoint for SAVE to write.
             old, new = dump.read_bytes(), copy.read_bytes()
             faults.kill_at(step, when=When.TORN)
@@ -60,9 +64,9 @@ def test_killed_stop_loses_nothing_and_leaves_no_stale_link(tmp_path: Path) -> N
     with ExitStack() as cleanup:
         faults = cleanup.enter_context(closing(DiskFaults(volume, tmp_path / "control")))
         machine = Machine(tmp_path, cleanup)
-        for step in itertools.count(1):
+        for writes, step in enumerate(itertools.count(1, STRIDE), 1):
             node = machine.start("--dir volume --appendonly yes", **faults.environment)
-            assert machine.cli("incr writes") == str(step)
+            assert machine.cli("incr writes") == str(writes)
             machine.cli("--rdb copy.rdb")  # It leaves no checkpoint for the stop to write.
             faults.kill_at(step, when=When.TORN)
             node.terminate()

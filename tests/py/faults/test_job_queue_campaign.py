@@ -23,6 +23,7 @@ def test_duplicate_does_not_hide_lost_job(tmp_path: Path, monkeypatch: pytest.Mo
     assert tally(tmp_path, {1, 2, 3}) == Tally(acknowledged=3, never_ran=[2], ran_again=1)
 
 
+@pytest.mark.full
 @pytest.mark.timeout(1800)
 def test_both_stores_run_both_scenarios(tmp_path: Path) -> None:
     options = ["--runs=1", "--faults=1", "--rate=2", "--fault-seconds=3", "--sentinel-timeout=2"]

@@ -5,7 +5,7 @@ import redis
 
 from kvcluster import Client, LocalCluster
 from tests.py.support.clusters import CALL_SECONDS, StartCluster
-from tests.py.support.timing import BEYOND_ELECTION_MS
+from tests.py.support.timing import BEYOND_ELECTION_MS, SHORT_ELECTION_MS
 
 
 def leader_and_followers(cluster: LocalCluster) -> tuple[int, list[int]]:
@@ -21,8 +21,11 @@ def assert_not_served(cluster: LocalCluster, node: int, *command: str) -> None:
             client.execute_command(*command)
 
 
-def test_minority_leader_serves_no_stale_reads(cluster: LocalCluster, client: Client) -> None:
-    client.put("k", "old")
+@pytest.mark.usefixtures("data_in_memory")
+def test_minority_leader_serves_no_stale_reads(start_cluster: StartCluster) -> None:
+    cluster = start_cluster(election_timeout_ms=SHORT_ELECTION_MS)
+    with cluster.client() as client:
+        client.put("k", "old")
     leader, followers = leader_and_followers(cluster)
     cluster.partition([leader], followers)
     cluster.wait_for_leader(among=followers)
@@ -31,7 +34,11 @@ def test_minority_leader_serves_no_stale_reads(cluster: LocalCluster, client: Cl
     assert_not_served(cluster, leader, "GET", "k")
 
 
-def test_minority_leader_acknowledges_no_writes(cluster: LocalCluster) -> None:
+@pytest.mark.usefixtures("data_in_memory")
+def test_minority_leader_acknowledges_no_writes(start_cluster: StartCluster) -> None:
+    """The write waits until its timeout, long after the leader has stepped down."""
+    options = {"request-timeout-ms": 2000, "leader-wait-ms": 2000}
+    cluster = start_cluster(election_timeout_ms=SHORT_ELECTION_MS, options=options)
     leader, followers = leader_and_followers(cluster)
     cluster.partition([leader], followers)
     assert_not_served(cluster, leader, "SET", "k", "lost")

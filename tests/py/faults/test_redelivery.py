@@ -67,8 +67,17 @@ def read_replies(connection: socket.socket, count: int) -> list[Any]:
 # --- Replies that are not sent ---
 
 
-@pytest.mark.parametrize("role", ["leader", "follower"])
-@pytest.mark.parametrize("fate", ["restarts", "stays down", "is removed"])
+@pytest.mark.parametrize(
+    ("role", "fate"),
+    [
+        ("leader", "restarts"),
+        ("leader", "is removed"),
+        pytest.param("leader", "stays down", marks=pytest.mark.full),
+        ("follower", "restarts"),
+        ("follower", "is removed"),
+        ("follower", "stays down"),
+    ],
+)
 def test_jobs_return_in_order_after_their_node_crashes(
     cluster: LocalCluster, role: str, fate: str
 ) -> None:
@@ -254,8 +263,17 @@ def test_redelivery_can_be_turned_off_for_all_nodes(cluster: LocalCluster) -> No
 # --- Replies that are sent ---
 
 
-@pytest.mark.parametrize("tls", [False, True])
-@pytest.mark.parametrize("ending", ["close", "reset", "quit"])
+@pytest.mark.parametrize(
+    ("ending", "tls"),
+    [
+        ("close", False),
+        ("reset", False),
+        ("quit", False),
+        ("close", True),
+        pytest.param("reset", True, marks=pytest.mark.full),
+        pytest.param("quit", True, marks=pytest.mark.full),
+    ],
+)
 def test_short_connections_receive_each_job_once(
     start_cluster: StartCluster, ending: str, tls: bool
 ) -> None:
@@ -271,7 +289,7 @@ def test_short_connections_receive_each_job_once(
     assert settled_jobs(cluster) == []
 
 
-@pytest.mark.parametrize("ending", ["half-close", "quit"])
+@pytest.mark.parametrize("ending", ["half-close", pytest.param("quit", marks=pytest.mark.full)])
 def test_close_timeout_spares_worker_that_has_yet_to_read_its_job(
     start_cluster: StartCluster, ending: str
 ) -> None:
@@ -308,7 +326,7 @@ def test_errors_of_other_clients_do_not_repeat_job(cluster: LocalCluster) -> Non
         assert settled_jobs(cluster) == []
 
 
-@pytest.mark.parametrize("crashes", [False, True])
+@pytest.mark.parametrize("crashes", [pytest.param(False, marks=pytest.mark.full), True])
 def test_slow_worker_keeps_its_jobs_until_its_node_crashes(
     cluster: LocalCluster, crashes: bool
 ) -> None:

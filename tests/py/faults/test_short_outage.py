@@ -1,8 +1,8 @@
 """Who waits for a leader, and for how long. The outages here never end by themselves."""
 
 import asyncio
-import subprocess
 import sys
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from pathlib import Path
 
@@ -12,6 +12,7 @@ from kvcluster import LocalCluster, Unavailable
 from kvcluster.asyncio import Client as AsyncClient
 from kvcluster.client.sync import Client
 from kvcluster.native.binaries import find_binary
+from tests.campaigns.harness.commands import capture
 from tests.campaigns.harness.resp import Connection
 from tests.py.support.clusters import StartCluster, follower_of
 from tests.py.support.timing import SHORT_ELECTION_MS
@@ -63,7 +64,15 @@ def test_redis_clients_see_only_a_pause(start_cluster: StartCluster, on_leader: 
         assert worker.receive() == [b"earlier", b"job"]
 
 
-@pytest.mark.parametrize("first", ["INCR n", "WATCH n", "AUTH app secret", "CONFIG GET maxmemory"])
+@pytest.mark.parametrize(
+    "first",
+    [
+        "INCR n",
+        "AUTH app secret",
+        pytest.param("WATCH n", marks=pytest.mark.full),
+        pytest.param("CONFIG GET maxmemory", marks=pytest.mark.full),
+    ],
+)
 def test_pipeline_is_dropped_after_a_hang_up(start_cluster: StartCluster, first: str) -> None:
     cluster = start_cluster(
         election_timeout_ms=SHORT_ELECTION_MS, options=ENDLESS | {"max-pipeline-depth": 20}
@@ -91,7 +100,7 @@ def test_stopping_node_fails_the_waiting_commands(start_cluster: StartCluster) -
         assert [str(each.receive())[:7] for each in (writer, reader)] == ["LOADING"] * 2
 
 
-@pytest.mark.parametrize("user", ["default", "app"])
+@pytest.mark.parametrize("user", [pytest.param("default", marks=pytest.mark.full), "app"])
 def test_own_clients_and_health_checks_do_not_wait(
     start_cluster: StartCluster, tmp_path: Path, user: str
 ) -> None:
@@ -113,23 +122,24 @@ def test_own_clients_and_health_checks_do_not_wait(
         assert check.pipeline(commands) == [b"OK", b"PONG", [b"maxmemory", b"0"]]
 
     url = f"redis://{user}:secret@{address}"
-    with (
-        Client.from_url(url, timeout=3, attempt_timeout=3) as client,
-        pytest.raises(Unavailable, match="no leader"),
-    ):
-        client.get("k")
+    flags = ["--nodes", address, "--user", user, "--password-file", str(password)]
 
-    async def read() -> None:
+    def read() -> None:
+        with Client.from_url(url, timeout=3, attempt_timeout=3) as client:
+            client.get("k")
+
+    async def read_async() -> None:
         async with AsyncClient.from_url(url, timeout=3, attempt_timeout=3) as client:
             await client.get("k")
 
-    with pytest.raises(Unavailable, match="no leader"):
-        asyncio.run(read())
-
-    flags = ["--nodes", address, "--user", user, "--password-file", str(password)]
-    for command in (
-        [sys.executable, "-m", "kvcluster", "status", *flags],
-        [str(find_binary("kv_client")), *flags, "get", "k"],
-    ):
-        result = subprocess.run(command, capture_output=True, text=True, timeout=60, check=False)
-        assert "no leader" in result.stdout + result.stderr
+    with ThreadPoolExecutor(4) as pool:  # Each client retries until its own timeout.
+        reads = [pool.submit(read), pool.submit(asyncio.run, read_async())]
+        programs = [
+            pool.submit(capture, sys.executable, "-m", "kvcluster", "status", *flags, timeout=60),
+            pool.submit(capture, find_binary("kv_client"), *flags, "get", "k", timeout=60),
+        ]
+    for each in reads:
+        with pytest.raises(Unavailable, match="no leader"):
+            each.result()
+    for program in programs:
+        assert "no leader" in program.result().stdout + program.result().stderr

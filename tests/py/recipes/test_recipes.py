@@ -142,6 +142,16 @@ def test_candidate_leads_until_it_resigns(recipes: Recipes, name: str) -> None:
     assert two.leader() is None
 
 
+@pytest.mark.parametrize(
+    "recipes",
+    [
+        "sync-3-bytes",
+        "asyncio-2-bytes",
+        pytest.param("sync-2-str", marks=pytest.mark.full),
+        pytest.param("asyncio-3-str", marks=pytest.mark.full),
+    ],
+    indirect=True,
+)
 def test_leader_renews_its_lease_and_detects_its_loss(
     recipes: Recipes, kv: Client, name: str
 ) -> None:

@@ -7,6 +7,7 @@ import pytest
 import redis
 
 from tests.py.support.clusters import StartCluster
+from tests.py.support.effort import sized
 from tests.py.support.timing import SHORT_ELECTION_MS
 
 Command = Sequence[str | bytes | int]
@@ -28,6 +29,7 @@ HOSTILE: dict[str, tuple[list[Command], str]] = {
     "glob pattern": ([("KEYS", "*" + "?a" * 100_000 + "b*")], TIME_LIMIT),
     "Lua pattern": ([("EVAL", "string.find(('a'):rep(99), ('a*'):rep(30) .. 'b')", 0)], TIME_LIMIT),
 }
+ONE_PER_LIMIT = ["endless loop", "endless writes", "copies of a set"]
 
 
 def peak_memory_mib(pid: int) -> int:
@@ -46,7 +48,8 @@ def test_hostile_transactions_abort_without_affecting_followers(
         client.sadd("set", *(f"{i:0100}" for i in range(20_000)))
         client.mset({"value": "x" * 1_000_000, "a" * 1_000_000: ""})
         term = cluster.status(leader).term
-        for name, (commands, setting) in HOSTILE.items():
+        for name in sized(brief=ONE_PER_LIMIT, full=list(HOSTILE)):
+            commands, setting = HOSTILE[name]
             client.config_set(TIME_LIMIT, 300 if setting == TIME_LIMIT else 60_000)
             transaction = client.pipeline().set("first", 1)
             for command in commands:

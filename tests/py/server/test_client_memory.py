@@ -12,6 +12,7 @@ import redis
 from kvcluster import LocalCluster
 from tests.campaigns.harness.resp import pack
 from tests.py.support.clusters import StartCluster
+from tests.py.support.effort import sized
 
 MIB = 1 << 20
 BUDGET = 32 * MIB
@@ -20,6 +21,8 @@ OPTIONS = {"memory-bytes": BUDGET, "max-request-memory-bytes": WORKING_MEMORY}
 # The largest local or blocking command, and the largest data command, that WORKING_MEMORY admits.
 LOCAL_ARGUMENTS = 54_000
 DATA_ARGUMENTS = 258_000
+# Local, blocking, writing and reading commands that accept any number of arguments.
+TYPICAL_COMMANDS = {"subscribe", "blpop", "watch", "mset", "pubsub|numsub", "mget"}
 
 Command = Sequence[str | bytes | int]
 
@@ -95,9 +98,10 @@ def test_no_command_exceeds_the_budget_with_many_arguments(
         arities = {
             name: abs(command["arity"]) for name, command in client.command().items()
         } | dict.fromkeys((name.decode() for name in client.command_list() if b"|" in name), 2)
-        assert {"subscribe", "blpop", "watch", "mset", "pubsub|numsub"} <= arities.keys()
+        assert arities.keys() >= TYPICAL_COMMANDS
         numbers = b"".join(b"$6\r\n%d\r\n" % (100_000 + number) for number in range(count))
-        for name, arity in arities.items():
+        for name in sized(brief=sorted(TYPICAL_COMMANDS), full=list(arities)):
+            arity = arities[name]
             # The extra arguments form whole pairs and triples. The first one is also a key count.
             words = name.split("|")
             rest = count - 12 + arity - len(words) - 1
@@ -131,9 +135,10 @@ def test_data_commands_accept_a_million_elements(start_cluster: StartCluster) ->
     keys = [str(number) for number in range(1_000_000)]
     with connect(cluster) as client:
         client.config_set("max-execution-time-ms", 600_000)
-        assert client.mset(dict.fromkeys(keys, ""))
-        assert client.delete(*keys) == len(keys)
-        assert client.sadd("set", *keys) == len(keys)
+        stored = sized(brief=keys[::100], full=keys)  # DEL always has a million arguments.
+        assert client.mset(dict.fromkeys(stored, ""))
+        assert client.delete(*keys) == len(stored)
+        assert client.sadd("set", *stored) == len(stored)
 
 
 KEYS = [f"{number:06}" for number in range(20_000)]
@@ -149,10 +154,11 @@ def test_state_of_many_connections_is_charged(start_cluster: StartCluster, kind:
     cluster = start_cluster(nodes=1, faults=False, options=OPTIONS)
     limit = peak(cluster) + BUDGET + WORKING_MEMORY
     with ExitStack() as stack:
-        for _ in range(100):
+        request = pack(RELEASED[kind])
+        for _ in range(sized(brief=60, full=100)):
             connection = stack.enter_context(dial(cluster))
             with suppress(ConnectionError), connection.makefile("rb") as replies:
-                connection.sendall(pack(RELEASED[kind]))
+                connection.sendall(request)
                 for _ in RELEASED[kind]:
                     assert not replies.readline().startswith(b"-")
         assert peak(cluster) < limit
@@ -218,7 +224,7 @@ def test_requests_of_evicted_clients_are_charged(start_cluster: StartCluster) ->
     limit = peak(cluster) + BUDGET + 2 * WORKING_MEMORY
     request = pack([["SET", "k", bytes(8 * MIB)]])
     with ExitStack() as stack:
-        for _ in range(40):
+        for _ in range(sized(brief=20, full=40)):
             connection = stack.enter_context(dial(cluster))
             connection.settimeout(0.2)  # The node may stop reading.
             with suppress(ConnectionError, TimeoutError):

@@ -8,6 +8,7 @@ import pytest
 
 from kvcluster import Client, LocalCluster
 from tests.py.support.clusters import StartCluster
+from tests.py.support.effort import sized
 from tests.py.support.overload import (
     MIB,
     Command,
@@ -137,9 +138,10 @@ def test_large_scans_cause_no_election(start_cluster: StartCluster) -> None:
     cluster = start_cluster(faults=False)
     leader = cluster.wait_for_leader()
     with cluster.node_client(leader) as client:
-        for batch in range(100):
+        batches = sized(brief=10, full=100)
+        for batch in range(batches):
             client.mset({f"{batch}:{number}": "v" for number in range(10_000)})
-        assert client.dbsize() == 1_000_000
+        assert client.dbsize() == batches * 10_000
         client.save()
         client.config_set("max-execution-time-ms", BEYOND_ELECTION_MS)
     term = cluster.status(leader).term

@@ -63,7 +63,13 @@ def unpack(folder: Path, target: Path) -> Golden:
     return Golden(target, **json.loads((folder / "expected.json").read_text()))
 
 
-@pytest.fixture(scope="module", params=[*RELEASES, "this build"])
+@pytest.fixture(
+    scope="module",
+    params=[
+        RELEASES[-1],
+        *(pytest.param(name, marks=pytest.mark.full) for name in [*RELEASES[:-1], "this build"]),
+    ],
+)
 def folder(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Path:
     if request.param in RELEASES:
         return GOLDEN / str(request.param)
@@ -144,7 +150,15 @@ def test_redis_server_recognizes_its_files_and_its_old_password(
         assert not list(tmp_path.glob("volume/appendonlydir/*.rdb")), "Redis would load stale data"
 
 
-@pytest.mark.parametrize("name", [*DIRECTORIES, "plain.kvbackup", "archive"])
+@pytest.mark.parametrize(
+    "name",
+    [
+        "crashed",
+        "plain.kvbackup",
+        pytest.param("restored", marks=pytest.mark.full),
+        pytest.param("archive", marks=pytest.mark.full),
+    ],
+)
 @pytest.mark.parametrize(("version", "level"), [("0.3.0", 1), ("0.4.0", 2), ("0.5.0", 3)])
 def test_release_reaches_the_newest_level(
     tmp_path: Path, version: str, level: int, name: str

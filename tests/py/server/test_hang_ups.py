@@ -56,8 +56,15 @@ def wait_for_blocked_clients(cluster: LocalCluster, node: int, count: int) -> No
     cluster.wait_for(lambda: int(cluster.info(node)["blocked_clients"]) == count, what="the waits")
 
 
-@pytest.mark.parametrize("tls", [False, True])
-@pytest.mark.parametrize("reset", [False, True])
+@pytest.mark.parametrize(
+    ("tls", "reset"),
+    [
+        (False, True),
+        (True, False),
+        pytest.param(False, False, marks=pytest.mark.full),
+        pytest.param(True, True, marks=pytest.mark.full),
+    ],
+)
 @pytest.mark.usefixtures("data_in_memory", "no_system_cas")
 def test_all_commands_run_after_hang_up(
     start_cluster: StartCluster, tls: bool, reset: bool
@@ -72,7 +79,7 @@ def test_all_commands_run_after_hang_up(
                 cluster.wait_for(lambda: client.get("count") == b"300", what=name)
 
 
-@pytest.mark.parametrize("role", ["leader", "follower"])
+@pytest.mark.parametrize("role", [pytest.param("leader", marks=pytest.mark.full), "follower"])
 @pytest.mark.parametrize(
     "command",
     [["GETDEL", "large"], ["EVAL", "return redis.call('GETDEL', KEYS[1])", "1", "large"]],

@@ -9,6 +9,7 @@ import redis
 
 from kvcluster import LocalCluster
 from tests.py.support.clusters import StartCluster
+from tests.py.support.effort import sized
 from tests.py.support.timing import BEYOND_ELECTION_MS, wait_for_log
 
 MIB = 1 << 20
@@ -49,14 +50,17 @@ def test_max_size_request_replicates_without_election(start_cluster: StartCluste
 
 @pytest.mark.usefixtures("data_in_memory")
 def test_max_size_request_survives_restart_and_snapshot(start_cluster: StartCluster) -> None:
-    options = {
-        "max-request-bytes": 128 * MIB,
+    size = sized(brief=16, full=128) * MIB
+    # A smaller request must also cause a checkpoint, and must not stay in the log.
+    thresholds = {"memtable-bytes": size // 2, "retained-log-bytes": size // 2}
+    options = sized(brief=thresholds, full={}) | {
+        "max-request-bytes": size,
         "request-timeout-ms": 60_000,
         "max-execution-time-ms": 60_000,
     }
     cluster = start_cluster(nodes=1, faults=False, options=options)
     with cluster.client(timeout=60) as client:
-        client.rpush("list", bytes(128 * MIB - 200))
+        client.rpush("list", bytes(size - 200))
     cluster.kill(1)
     cluster.restart(1)
     cluster.wait_for_leader()

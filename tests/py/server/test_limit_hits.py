@@ -269,7 +269,16 @@ def follower(small_cluster: LocalCluster) -> Iterator[Target]:
         yield Target(small_cluster, small_cluster.wait_for_leader() % 3 + 1, stack)
 
 
-@pytest.mark.parametrize("case", CASES, ids=lambda case: case.limit)
+# The handshake time is 10 s, and no setting changes it.
+@pytest.mark.parametrize(
+    "case",
+    [
+        pytest.param(
+            case, id=case.limit, marks=[pytest.mark.full] if case.limit == "handshake_time" else []
+        )
+        for case in CASES
+    ],
+)
 @pytest.mark.usefixtures("data_in_memory")
 def test_limit_is_logged_and_counted(follower: Target, case: Case) -> None:
     with ExitStack() as stack:

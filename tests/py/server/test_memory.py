@@ -11,6 +11,7 @@ import redis
 from kvcluster import LocalCluster
 from kvcluster.testing.disk_faults import Operation
 from tests.py.support.clusters import StartCluster
+from tests.py.support.effort import sized
 
 MIB = 1 << 20
 BUDGET = 32 * MIB
@@ -49,7 +50,14 @@ for _, key in ipairs(redis.call('KEYS', ARGV[1])) do redis.call('DEL', key) end
 """
 
 
-@pytest.mark.parametrize("kind", ["command", "script", "transaction"])
+@pytest.mark.parametrize(
+    "kind",
+    [
+        "command",
+        pytest.param("script", marks=pytest.mark.full),
+        pytest.param("transaction", marks=pytest.mark.full),
+    ],
+)
 def test_scattered_delete_stays_within_budget(start_cluster: StartCluster, kind: str) -> None:
     cluster = start_cluster(nodes=1, faults=False, options=OPTIONS)
     limit = anonymous_bytes(cluster, 1) + BUDGET
@@ -111,7 +119,7 @@ def test_buffers_shrink_after_large_request(start_cluster: StartCluster) -> None
     limit = anonymous_bytes(cluster, follower) + len(large)
     with cluster.node_client(follower, socket_timeout=60) as client:
         # Large string values are excluded: they dirty many pages, whose buffers LMDB retains.
-        for command in (
+        commands: list[tuple[str | bytes | int, ...]] = [
             ("SET", large, "long key"),
             ("HSET", "hash", "field", large),
             ("HGET", "hash", "field"),
@@ -119,7 +127,8 @@ def test_buffers_shrink_after_large_request(start_cluster: StartCluster) -> None
             ("XADD", "stream", "*", "field", large),
             ("EVAL", "return redis.call('RPUSH', KEYS[1], ARGV[1])", 1, "list", large),
             ("PUBLISH", "channel", large),
-        ):
+        ]
+        for command in sized(brief=commands[:3], full=commands):
             client.execute_command(*command)
             cluster.wait_for(
                 lambda: max(anonymous_bytes(cluster, node) for node in (1, 2, 3)) < limit,

@@ -10,6 +10,7 @@ import pytest
 import redis
 
 from tests.py.support.clusters import StartCluster
+from tests.py.support.effort import sized
 from tests.py.support.timing import BEYOND_ELECTION_MS
 
 pytestmark = pytest.mark.usefixtures("data_in_memory")
@@ -21,7 +22,12 @@ TIME_LIMIT = "max-execution-time-ms"
 
 
 @pytest.mark.parametrize(
-    ("mode", "command"), [("READWRITE", "EVAL"), ("READWRITE", "EVAL_RO"), ("READONLY", "EVAL_RO")]
+    ("mode", "command"),
+    [
+        ("READWRITE", "EVAL"),
+        pytest.param("READWRITE", "EVAL_RO", marks=pytest.mark.full),
+        ("READONLY", "EVAL_RO"),
+    ],
 )
 def test_infinite_loop_causes_no_election(
     start_cluster: StartCluster, mode: str, command: str
@@ -32,16 +38,23 @@ def test_infinite_loop_causes_no_election(
     with cluster.node_client(leader, single_connection_client=True) as client:
         client.execute_command(mode)
         client.config_set(TIME_LIMIT, BEYOND_ELECTION_MS)
-        for _ in range(2):
+        for _ in range(sized(brief=1, full=2)):
             with pytest.raises(redis.ResponseError, match=TIME_LIMIT):
                 client.execute_command(command, INFINITE_LOOP, 0)
     cluster.assert_hashes_equal()
     assert cluster.status(cluster.wait_for_leader()).term == term
 
 
-@pytest.mark.parametrize("command", ["EVAL", "EVAL_RO"])
-@pytest.mark.parametrize("on_leader", [True, False])
-@pytest.mark.parametrize("fast_scripts", [0, 1000])
+@pytest.mark.parametrize(
+    ("command", "on_leader"),
+    [
+        ("EVAL", False),
+        ("EVAL_RO", True),
+        pytest.param("EVAL", True, marks=pytest.mark.full),
+        pytest.param("EVAL_RO", False, marks=pytest.mark.full),
+    ],
+)
+@pytest.mark.parametrize("fast_scripts", [pytest.param(0, marks=pytest.mark.full), 1000])
 def test_slow_pipeline_does_not_starve_other_clients(
     start_cluster: StartCluster, command: str, on_leader: bool, fast_scripts: int
 ) -> None:
@@ -105,7 +118,7 @@ def test_slow_disk_appears_as_wal_sync_latency(start_cluster: StartCluster) -> N
         assert waited_ms - executed_ms >= 20
 
 
-@pytest.mark.parametrize("command", ["EVAL", "EVAL_RO"])
+@pytest.mark.parametrize("command", ["EVAL", pytest.param("EVAL_RO", marks=pytest.mark.full)])
 def test_very_slow_request_only_delays_other_requests(
     start_cluster: StartCluster, tmp_path: Path, command: str
 ) -> None:

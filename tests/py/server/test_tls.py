@@ -28,6 +28,7 @@ from kvcluster.testing.waiting import wait_until
 from tests.campaigns.harness.commands import capture
 from tests.py.support.both_clients import both_clients, maybe_await, using
 from tests.py.support.clusters import PatientCluster, StartCluster
+from tests.py.support.effort import sized
 from tests.py.support.processes import kvcluster
 from tests.py.support.timing import SHORT_ELECTION_MS
 
@@ -193,10 +194,12 @@ def test_command_line_tools_over_tls(
 
 def test_redis_benchmark_writes_large_values_over_tls(tls_cluster: LocalCluster) -> None:
     connect_args = "-p", tls_cluster.port(1), "--tls", "--cacert", tls_cluster.authority.file
-    load = "-t", "set", "-n", 1000, "-c", 3, "-d", 40_000
+    # A connection of redis-benchmark sends one such value per delayed TCP acknowledgment (40 ms).
+    requests = sized(brief=200, full=1000)
+    load = "-t", "set", "-n", requests, "-c", 20, "-d", 40_000
     result = capture("redis-benchmark", *connect_args, *load)
     assert result.returncode == 0, result.stderr
-    assert "1000 requests completed" in result.stdout
+    assert f"{requests} requests completed" in result.stdout
 
 
 def test_fan_out_larger_than_client_memory(start_cluster: StartCluster) -> None:

@@ -13,7 +13,7 @@ STUCK = "local t = {} for i = 1, 7000 do t[i] = ARGV[1] end return math.max(unpa
 NUMBER = "0" * (4 << 20)
 
 
-@pytest.mark.parametrize("command", ["EVAL", "EVAL_RO"])
+@pytest.mark.parametrize("command", ["EVAL", pytest.param("EVAL_RO", marks=pytest.mark.full)])
 @pytest.mark.usefixtures("data_in_memory")
 def test_stuck_script_restarts_node(start_cluster: StartCluster, command: str) -> None:
     options = {"max-execution-time-ms": 500, "min-watchdog-time-ms": 1000}
