@@ -35,7 +35,6 @@ include(Dependencies)
 include(StaticLibraries)
 include(KvLayer)
 include(SourceCommit)
-include(MutantProgram)
 
 enable_testing()
 

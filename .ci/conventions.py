@@ -31,7 +31,8 @@ def malformed_mutants(source: str) -> list[str]:
     """Returns the uses of mutated() that are not a whole `if (mutated(X))` without an `else`."""
     source = re.sub(r"//.*", "", source)
     malformed = []
-    for use in re.finditer(r"^( *).*\bmutated\(.*", source, re.MULTILINE):
+    # A declaration of the function has a parameter of type Mutant.
+    for use in re.finditer(r"^( *).*\bmutated\((?!Mutant[ )]).*", source, re.MULTILINE):
         block_or_statement = rf" \{{\n.*?^{use[1]}\}}|[^;]*;"
         form = rf" *if \(mutated\(Mutant::k\w+\)\)(?:{block_or_statement})(\s*else\b)?"
         match = re.compile(form, re.MULTILINE | re.DOTALL).match(source, use.start())
@@ -43,9 +44,8 @@ def malformed_mutants(source: str) -> list[str]:
 def violations() -> Iterator[str]:
     cpp = find_files("cpp", ".hpp", ".cpp")
     for file in cpp:
-        if file != ROOT / "cpp/base/mutant.hpp":
-            for use in malformed_mutants(file.read_text()):
-                yield f"{file}: write a mutant as one `if (mutated(X))` without `else`: {use}"
+        for use in malformed_mutants(file.read_text()):
+            yield f"{file}: write a mutant as one `if (mutated(X))` without `else`: {use}"
     for file in (*cpp, *find_files("python", ".py", ".pyi")):
         if (lines := len(file.read_text().splitlines())) > MAX_LINES:
             yield f"{file}: {lines} lines exceed the limit of {MAX_LINES}. Split the file."

@@ -1,6 +1,10 @@
-// Deliberate bugs for mutation testing. The simulator's mutant build defines KVCLUSTER_MUTANTS and
-// enables one mutant at a time, to verify that the simulator detects it. In all other builds,
-// mutated() is constant false and the bugs are compiled out.
+// Deliberate bugs for mutation testing. kv_sim_mutants enables one mutant at a time, to verify that
+// the simulator detects it. No other program can enable one:
+//
+// - A build without tests, such as a release, compiles the bugs out.
+// - A build with tests defines KVCLUSTER_MUTANTS, and all programs share its object files. The
+//   linker takes mutated() from mutant.cpp, where it returns false. Only kv_sim_mutants has its
+//   own.
 //
 // Each name describes its bug. A mutant is one statement, `if (mutated(X)) ...`, with nothing else
 // in the condition and no `else`, so the surrounding code is correct without it.
@@ -133,9 +137,7 @@ enum class Mutant : std::uint8_t {
 
 #ifdef KVCLUSTER_MUTANTS
 
-inline thread_local Mutant active_mutant = Mutant::kNone;
-
-[[nodiscard]] inline bool mutated(Mutant mutant) { return active_mutant == mutant; }
+[[nodiscard, gnu::pure]] bool mutated(Mutant mutant) noexcept;
 
 #else
 

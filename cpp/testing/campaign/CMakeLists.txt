@@ -9,12 +9,14 @@ kv_binary(kv_sim FOR_TESTS
   SOURCES kv_sim_main.cpp
   DEPENDS campaign CLI11::CLI11 fmt::fmt)
 
-# kv_sim_mutants implements `kv_sim --mutants`.
 # tcmalloc cuts simulation time by 25%, but sanitizers need their own allocator.
 if(NOT KVCLUSTER_SANITIZE)
   target_link_libraries(kv_sim PRIVATE kvcluster::dep_tcmalloc)
-  kv_mutant_program(kv_sim_mutants
+endif()
+
+# kv_sim_mutants implements `kv_sim --mutants`. Only a build with tests contains the mutants.
+if(KVCLUSTER_BUILD_TESTS AND NOT KVCLUSTER_SANITIZE)
+  kv_binary(kv_sim_mutants FOR_TESTS
     SOURCES kv_sim_mutants_main.cpp
-    LAYERS raft kv replica wire storage disk node frontend sim
-    DEPENDS CLI11::CLI11 fmt::fmt Threads::Threads kvcluster::dep_tcmalloc)
+    DEPENDS sim CLI11::CLI11 fmt::fmt Threads::Threads kvcluster::dep_tcmalloc)
 endif()

@@ -1,5 +1,5 @@
 // kv_sim_mutants: mutation tests for the simulator. Enables one known bug at a time and counts the
-// seeds needed to detect it. Compiled with KVCLUSTER_MUTANTS and run by `kv_sim --mutants`.
+// seeds needed to detect it. Run by `kv_sim --mutants`.
 #include <fmt/core.h>
 #include <unistd.h>
 
@@ -22,15 +22,13 @@
 #include "testing/sim/replay_line.hpp"
 #include "testing/sim/simulation.hpp"
 
-#ifndef KVCLUSTER_MUTANTS
-#error "kv_sim_mutants must be compiled with KVCLUSTER_MUTANTS"
-#endif
-
 namespace {
 
 using kvcluster::Mutant;
 using kvcluster::sim::SimulationOptions;
 using kvcluster::sim::Violation;
+
+thread_local Mutant active_mutant = Mutant::kNone;
 
 struct MutantInfo {
   Mutant mutant;
@@ -68,9 +66,9 @@ void clear_progress() {
 
 // Returns true if the run also fails with the mutant disabled, which does not count as a detection.
 bool fails_without(Mutant mutant, const SimulationOptions& options) {
-  kvcluster::active_mutant = Mutant::kNone;
+  active_mutant = Mutant::kNone;
   const bool fails = kvcluster::sim::simulate(options).violation.has_value();
-  kvcluster::active_mutant = mutant;
+  active_mutant = mutant;
   return fails;
 }
 
@@ -81,7 +79,7 @@ std::optional<Detection> detect(const MutantInfo& bug, const SearchOptions& sear
   std::mutex mutex;
   std::optional<Detection> found;  // guarded by mutex
   const auto work = [&] {
-    kvcluster::active_mutant = bug.mutant;
+    active_mutant = bug.mutant;
     for (std::uint64_t seed = next++; seed < end; seed = next++) {
       const std::uint64_t done = seed - search.first_seed;
       if (done % 50 == 0) show_progress(bug.name, done, search.seeds);
@@ -105,7 +103,7 @@ std::optional<Detection> detect(const MutantInfo& bug, const SearchOptions& sear
 }
 
 std::string timeline_of(const MutantInfo& bug, const SearchOptions& search, std::uint64_t seed) {
-  kvcluster::active_mutant = bug.mutant;
+  active_mutant = bug.mutant;
   SimulationOptions options;
   options.seed = seed;
   options.time = std::chrono::seconds(search.seconds);
@@ -119,6 +117,9 @@ std::string first_line(std::string_view text, std::size_t width) {
 }
 
 }  // namespace
+
+// Replaces the definition in base/mutant.cpp.
+bool kvcluster::mutated(Mutant mutant) noexcept { return active_mutant == mutant; }
 
 int main(int argc, char** argv) {
   CLI::App app{

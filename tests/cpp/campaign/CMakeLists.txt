@@ -5,12 +5,12 @@ if(NOT TARGET kv_sim_mutants)
   return()
 endif()
 
-# The tests named Mutants.* need the target kv_sim_mutants, which `./dev test --all` builds.
 kv_test(mutants SOURCES mutants_test.cpp DEPENDS base)
 target_compile_definitions(mutants_test PRIVATE KV_PROGRAM_DIR="${PROJECT_BINARY_DIR}")
-add_dependencies(mutants_test kvstore kv_client election_test kv_sim)
+add_dependencies(mutants_test kvstore kv_client election_test kv_sim kv_sim_mutants)
 
-# Runs the mutants that are detected within a few seeds. Use kv_sim --mutants to run all of them.
+# `./dev test --all` runs these mutants, which are detected within a few seeds. Use kv_sim --mutants
+# to run all of them.
 foreach(mutant IN ITEMS
         AckBeforeSync EarlyDryRun RaiseKeepsOldSum CommitBeyondMessage StaleAppendTruncates
         DryRunLeaks DurableIndexKept NoSync BatchedApplySkips ReadBeforeNoop SessionForgotten

@@ -1,4 +1,4 @@
-// Tests that the mutants in base/mutant.hpp are compiled only into kv_sim_mutants.
+// Tests that the mutants in base/mutant.hpp can be enabled only in kv_sim_mutants.
 #include <gtest/gtest.h>
 
 #include <fstream>
@@ -10,9 +10,6 @@
 namespace kvcluster {
 namespace {
 
-// In a regular build, mutated() is false at compile time.
-static_assert(!mutated(Mutant::kCommitOldTerm) && !mutated(Mutant::kNoSync));
-
 std::string read_binary(const std::string& name) {
   std::ifstream file(std::string(KV_PROGRAM_DIR) + "/" + name, std::ios::binary);
   EXPECT_TRUE(file.good()) << name << " was not built";
@@ -23,7 +20,13 @@ std::string read_binary(const std::string& name) {
 constexpr const char* kVariable = "active_mutant";
 constexpr const char* kDescription = "is reported durable without a sync";
 
-TEST(Mutants, PresentInMutantBuild) {
+TEST(MutantSwitch, IsOffInOtherPrograms){
+#define KVCLUSTER_EXPECT_OFF(name, text) EXPECT_FALSE(mutated(Mutant::k##name));
+    KVCLUSTER_MUTANT_LIST(KVCLUSTER_EXPECT_OFF)
+#undef KVCLUSTER_EXPECT_OFF
+}
+
+TEST(MutantSwitch, IsPresentInMutantProgram) {
   const std::string bytes = read_binary("kv_sim_mutants");
   EXPECT_TRUE(bytes.contains(kVariable));
   EXPECT_TRUE(bytes.contains(kDescription));
@@ -31,7 +34,7 @@ TEST(Mutants, PresentInMutantBuild) {
 
 class ReleasePrograms : public testing::TestWithParam<const char*> {};
 
-TEST_P(ReleasePrograms, ContainNoMutants) {
+TEST_P(ReleasePrograms, ContainNoMutantSwitch) {
   const std::string bytes = read_binary(GetParam());
   EXPECT_TRUE(bytes.contains("kvcluster"));
   EXPECT_FALSE(bytes.contains(kVariable));
