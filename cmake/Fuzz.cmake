@@ -20,6 +20,7 @@ function(kv_fuzz name)
   else()
     set(target fuzz_${name}_replay)
     add_executable(${target} EXCLUDE_FROM_ALL ${name}.cpp replay_main.cpp)
+    kv_compile_quickly(${target})
     add_dependencies(tests ${target})
     add_test(NAME fuzz.${name}_replays_corpus
              COMMAND ${target} "${CMAKE_CURRENT_SOURCE_DIR}/corpus/${name}"

@@ -34,6 +34,12 @@ function(kv_warnings target)
   endif()
 endfunction()
 
+# Compiles test code without optimization, which takes a third less time than -O1 and half as much as
+# -O2. The layers under test keep their own flags. _FORTIFY_SOURCE requires optimization.
+function(kv_compile_quickly target)
+  target_compile_options(${target} PRIVATE "$<$<CONFIG:Release>:-O0;-U_FORTIFY_SOURCE>")
+endfunction()
+
 # kv_layer(<name> [SOURCES <file>...] [DEPENDS <layer or target>...] [PRIVATE_DEPENDS ...])
 # Defines the static library kvcluster::<name>, or an interface library if there are no sources. Its
 # headers are included as "<name>/<file>.hpp".
@@ -79,8 +85,7 @@ function(kv_test name)
   target_link_libraries(${target} PRIVATE ${depends} GTest::gmock GTest::gtest_main)
   target_compile_definitions(${target} PRIVATE
                              KV_TEST_DATA_DIR="${PROJECT_SOURCE_DIR}/tests/cpp")
-  # -O1 cuts the compile time of tests by a third. The layers under test keep their own flags.
-  target_compile_options(${target} PRIVATE "$<$<CONFIG:Release>:-O1>")
+  kv_compile_quickly(${target})
   kv_warnings(${target})
   add_dependencies(tests ${target})
   gtest_discover_tests(${target} DISCOVERY_MODE PRE_TEST DISCOVERY_TIMEOUT 60
@@ -103,6 +108,7 @@ function(kv_binary name)
   kv_warnings(${name})
   if(arg_FOR_TESTS)
     set_target_properties(${name} PROPERTIES EXCLUDE_FROM_ALL ON)
+    kv_compile_quickly(${name})
     add_dependencies(tests ${name})
     return()
   endif()

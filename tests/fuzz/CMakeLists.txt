@@ -22,6 +22,7 @@ target_include_directories(fuzz_seeds PRIVATE "${PROJECT_SOURCE_DIR}/cpp"
                                               "${PROJECT_SOURCE_DIR}/tests")
 target_link_libraries(fuzz_seeds PRIVATE kvcluster::wire kvcluster::disk)
 set_target_properties(fuzz_seeds PROPERTIES RUNTIME_OUTPUT_DIRECTORY "${PROJECT_BINARY_DIR}")
+kv_compile_quickly(fuzz_seeds)
 kv_warnings(fuzz_seeds)
 add_dependencies(fuzzers fuzz_seeds)
 if(NOT KVCLUSTER_FUZZ)
