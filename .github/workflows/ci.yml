@@ -29,9 +29,9 @@ jobs:
       fail-fast: false
       matrix:
         runner: [ubuntu-24.04]
-        command: [test, test --asan, test --tsan, lint, docs]
+        command: [test --all, test --asan, test --tsan, lint, docs]
         include:
-          - {runner: ubuntu-24.04-arm, command: test}
+          - {runner: ubuntu-24.04-arm, command: test --all}
     env:
       CCACHE_DIR: /var/cache/ccache
       CCACHE_MAXSIZE: 1G

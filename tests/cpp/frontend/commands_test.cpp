@@ -61,9 +61,10 @@ TEST_F(PasswordTest, WrongPasswordPausesInputForOneSecond) {
   EXPECT_EQ(received(), "+OK\r\n");
 }
 
-// One input buffer can hold millions of such lines.
-TEST_F(FrontendTest, EmptyAndInvalidLinesYieldAfterTimeSlice) {
-  for (const char* const line : {"\n", "x\n"}) {
+// One input buffer can hold millions of empty lines, invalid lines or local commands.
+TEST_F(FrontendTest, LongInputYieldsAfterTimeSlice) {
+  for (const char* const line : {"\n", "x\n", "INFO\n", "COMMAND COUNT\n", "CONFIG GET port\n"}) {
+    SCOPED_TRACE(line);
     Bytes lines;
     for (int i = 0; i < 20; ++i) lines += line;
     view.clock_step = std::chrono::milliseconds(1);

@@ -6,6 +6,7 @@
 #include <string>
 #include <utility>
 
+#include "effort.hpp"
 #include "kv/codec/command_entry.hpp"
 #include "kv/machine_fixture.hpp"
 #include "kv/paged_checkpoint.hpp"
@@ -123,8 +124,9 @@ class CorruptFlushTest : public testing::TestWithParam<std::size_t> {};
 constexpr std::size_t kFlushShards = 12;
 
 TEST_P(CorruptFlushTest, ReachesTheCaller) {
-  expect_corruption_reaches_caller("FLUSHDB", GetParam(), kFlushShards);
-  expect_corruption_reaches_caller("FLUSHALL", GetParam(), kFlushShards);
+  const std::size_t step = kFlushShards * sized(8, 1);
+  expect_corruption_reaches_caller("FLUSHDB", GetParam(), step);
+  expect_corruption_reaches_caller("FLUSHALL", GetParam(), step);
 }
 
 INSTANTIATE_TEST_SUITE_P(Shards, CorruptFlushTest, testing::Range<std::size_t>(0, kFlushShards));

@@ -6,6 +6,7 @@
 #include <sstream>
 
 #include "base/random.hpp"
+#include "effort.hpp"
 #include "kv/commands/acl/user_commands.hpp"
 #include "kv/commands/generic/config_command.hpp"
 #include "kv/commands/queue/redelivery.hpp"
@@ -65,10 +66,11 @@ class EntryCostShard : public EntryCostTest, public testing::WithParamInterface<
 };
 
 TEST_P(EntryCostShard, EveryDirectWriteIsBounded) {
+  const std::size_t variants = sized(12, 60);
   Random random(1);
   for (const kv::DataCommand* command : kv::data_commands()) {
     const std::size_t before = seen.size();
-    for (int attempt = 0; attempt < 1000 && seen.size() < before + 60; ++attempt) {
+    for (int attempt = 0; attempt < 1000 && seen.size() < before + variants; ++attempt) {
       check_all_forms(generate(*command, random));
     }
   }
@@ -130,9 +132,10 @@ INSTANTIATE_TEST_SUITE_P(All, EntryCostShard, testing::Range(0, kShards));
 
 TEST_F(EntryCostTest, ExpiredFieldsAreNotScanned) {
   is_late = true;
+  const std::uint64_t attempts = sized(10, 30);
   Random random(2);
   for (const kv::DataCommand* command : kv::data_commands()) {
-    for (int attempt = 0; attempt < 30 && command->group == "hash"; ++attempt) {
+    for (std::uint64_t attempt = 0; attempt < attempts && command->group == "hash"; ++attempt) {
       Words words = generate(*command, random);
       words[1] = "expiring";
       check_all_forms(words);

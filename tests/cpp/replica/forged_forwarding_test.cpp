@@ -9,6 +9,7 @@
 
 #include "base/check_handler.hpp"
 #include "base/random.hpp"
+#include "effort.hpp"
 #include "replica/replica_cluster.hpp"
 
 namespace kvcluster::replica {
@@ -119,13 +120,13 @@ class ForgeryRun {
   std::uint64_t first_connection_ = 1;  // the connections before it send no more requests
 };
 
-// Each instance runs kForgerySeeds seeds, starting at its parameter.
+// Each instance runs up to kForgerySeeds seeds, starting at its parameter.
 class ForgedForwarding : public ::testing::TestWithParam<std::uint64_t> {};
 constexpr std::uint64_t kForgerySeeds = 40;
 
 TEST_P(ForgedForwarding, FailsNoCheckAndLeavesNoRequestPending) {
   const ThrowingChecks guard;
-  for (std::uint64_t seed = GetParam(); seed < GetParam() + kForgerySeeds; ++seed) {
+  for (std::uint64_t seed = GetParam(); seed < GetParam() + sized(8, kForgerySeeds); ++seed) {
     SCOPED_TRACE("seed " + std::to_string(seed));
     ForgeryRun run(seed, seed % 2 == 0 ? kFirstLevel : kSupportedLevels.newest);
     for (int i = 0; i < 300; ++i) ASSERT_NO_THROW(run.step());

@@ -1,4 +1,5 @@
 // Tests for the Lua language features and libraries available to scripts.
+#include "effort.hpp"
 #include "kv/machine_fixture.hpp"
 
 namespace kvcluster::kv {
@@ -170,8 +171,10 @@ TEST_P(EdgeCaseArguments, DoNotCrash) {
   }();
   const auto& items = std::get<Array>(names.value).items;
   ASSERT_GT(items.size(), 90U);
-  for (const Reply& item : items) {
-    const std::string name = std::get<BulkString>(item.value).bytes;
+  // A brief run calls each function with every sixth first argument.
+  const std::size_t step = sized(6, 1);
+  for (std::size_t i = static_cast<std::size_t>(first) % step; i < items.size(); i += step) {
+    const std::string name = std::get<BulkString>(items[i].value).bytes;
     machine.limits.max_memory_bytes = 4U << 20U;
     machine.limits.max_execution_time = std::chrono::milliseconds(30);
     machine.run({"EVAL", R"lua(

@@ -8,6 +8,7 @@
 #include <set>
 #include <vector>
 
+#include "effort.hpp"
 #include "testing/sim/profile.hpp"
 #include "testing/sim/replay_line.hpp"
 
@@ -23,15 +24,16 @@ SimulationOptions options_for(std::uint64_t seed, Duration time = seconds(10)) {
   return options;
 }
 
-// Each instance runs kSeedsPerTest seeds, starting at its parameter.
+// Each instance runs up to kSeedsPerTest seeds, starting at its parameter.
 class SimulationSeeds : public ::testing::TestWithParam<std::uint64_t> {};
 class DiskFullSeeds : public SimulationSeeds {};
 constexpr std::uint64_t kSeedsPerTest = 30;
 constexpr std::uint64_t kLastSeed = 300;
 
 TEST_P(SimulationSeeds, NoViolations) {
+  const std::uint64_t seeds = sized(6, kSeedsPerTest);
   std::uint64_t answered = 0;
-  for (std::uint64_t seed = GetParam(); seed < GetParam() + kSeedsPerTest; ++seed) {
+  for (std::uint64_t seed = GetParam(); seed < GetParam() + seeds; ++seed) {
     const SimulationResult result = simulate(options_for(seed));
     ASSERT_FALSE(result.violation.has_value())
         << "to reproduce: kv_sim --replay \"" << replay_line(options_for(seed)) << "\" --verbose\n"
@@ -65,15 +67,16 @@ TEST(Simulation, CheckedSeedsReachRarePaths) {
 }
 
 TEST_P(DiskFullSeeds, WritesResume) {
+  const std::uint64_t seeds = sized(4, kSeedsPerTest);
   std::uint64_t filled = 0;
-  for (std::uint64_t seed = GetParam(); seed < GetParam() + kSeedsPerTest; ++seed) {
+  for (std::uint64_t seed = GetParam(); seed < GetParam() + seeds; ++seed) {
     SimulationOptions options = options_for(seed, seconds(seed % 10 == 0 ? 60 : 3));  // more data
     options.fill_disks = true;
     const SimulationResult result = simulate(options);
     filled += result.coverage.count(Path::kDisksFilled);
     EXPECT_FALSE(result.violation) << "seed " << seed << ": " << result.violation->text;
   }
-  EXPECT_GT(filled, kSeedsPerTest / 5);
+  EXPECT_GT(filled, seeds / 5);
 }
 
 INSTANTIATE_TEST_SUITE_P(All, DiskFullSeeds,
