@@ -48,8 +48,7 @@ def compact_log(cluster: LocalCluster, client: Client, *, is_read: bool = False)
 
 
 def log_reads(client: redis.Redis) -> int:
-    stats = client.info("commandstats")
-    return sum(each["calls"] for name, each in stats.items() if "kv.backup" in name)
+    return int(client.info("commandstats").get("cmdstat_kv.backup|log", {"calls": 0})["calls"])
 
 
 def reported(client: Client, name: str) -> int:
