@@ -34,10 +34,10 @@ function(kv_warnings target)
   endif()
 endfunction()
 
-# Compiles test code without optimization, which takes a third less time than -O1 and half as much as
-# -O2. The layers under test keep their own flags. _FORTIFY_SOURCE requires optimization.
+# Compiles test code with -Og, which takes a third less time than -O1. -O0 compiles no faster, and
+# makes the tests slow. The layers under test keep their own flags.
 function(kv_compile_quickly target)
-  target_compile_options(${target} PRIVATE "$<$<CONFIG:Release>:-O0;-U_FORTIFY_SOURCE>")
+  target_compile_options(${target} PRIVATE "$<$<CONFIG:Release>:-Og>")
 endfunction()
 
 # kv_layer(<name> [SOURCES <file>...] [DEPENDS <layer or target>...] [PRIVATE_DEPENDS ...])
