@@ -12,9 +12,10 @@ from kvcluster import LocalCluster
 from tests.campaigns.harness.processes import in_background
 from tests.py.support.clusters import PatientCluster, failover_after
 from tests.py.support.overload import (
+    EXPENSIVE_COMMANDS,
     MIB,
     Command,
-    each_expensive_command,
+    each_command,
     node_with_expensive_data,
     open_connections,
     run_pipeline,
@@ -23,6 +24,11 @@ from tests.py.support.timing import cpu_seconds
 
 TIME_LIMIT_MS = 20
 MAX_DELAY_SECONDS = 0.15
+# These transactions stay below the time limit, unless each command copies its value.
+EDITS_OF_LARGE_VALUES: list[tuple[Command, int]] = [
+    (("APPEND", "long3", "x"), 30),
+    (("EXPIRE", "long5", 10_000), 30),
+]
 
 
 @contextmanager
@@ -60,7 +66,7 @@ def loaded_node() -> Iterator[LocalCluster]:
 
 
 @pytest.mark.parametrize("transaction", [False, True], ids=["pipeline", "transaction"])
-@each_expensive_command
+@each_command([*EXPENSIVE_COMMANDS, *EDITS_OF_LARGE_VALUES])
 def test_time_limit_bounds_latency_of_other_clients(
     loaded_node: LocalCluster, command: Command, times: int, transaction: bool
 ) -> None:

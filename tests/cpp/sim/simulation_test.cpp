@@ -41,7 +41,7 @@ TEST_P(SimulationSeeds, NoViolations) {
     EXPECT_FALSE(result.undecided) << "seed " << seed << ": an undecided search verifies nothing";
     answered += result.clients.succeeded;
   }
-  EXPECT_GT(answered, 1'000U);
+  EXPECT_GT(answered, 1'000 * seeds / kSeedsPerTest);
 }
 
 INSTANTIATE_TEST_SUITE_P(All, SimulationSeeds,

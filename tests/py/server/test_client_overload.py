@@ -10,9 +10,10 @@ from kvcluster import Client, LocalCluster
 from tests.py.support.clusters import StartCluster
 from tests.py.support.effort import sized
 from tests.py.support.overload import (
+    EXPENSIVE_COMMANDS,
     MIB,
     Command,
-    each_expensive_command,
+    each_command,
     node_with_expensive_data,
     open_connections,
     run_pipeline,
@@ -121,7 +122,7 @@ def loaded_node() -> Iterator[LocalCluster]:
         yield cluster
 
 
-@each_expensive_command
+@each_command(EXPENSIVE_COMMANDS)
 def test_time_limit_stops_long_transaction(
     loaded_node: LocalCluster, command: Command, times: int
 ) -> None:
@@ -130,8 +131,8 @@ def test_time_limit_stops_long_transaction(
     for length in (times, 4 * times, 16 * times):
         run_pipeline(loaded_node.port(1), [command] * length, transaction=True)
         if metric(loaded_node, "limit_hits_execution_time") > before:
-            break
-    assert metric(loaded_node, "limit_hits_execution_time") == before + 1
+            return
+    pytest.fail(f"a transaction of {length} commands did not reach the time limit")
 
 
 def test_large_scans_cause_no_election(start_cluster: StartCluster) -> None:

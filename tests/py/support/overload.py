@@ -28,9 +28,7 @@ EXPENSIVE_COMMANDS: list[tuple[Command, int]] = [
     (("STRLEN", "long1"), 3000),
     (("EXISTS", *["long1"] * 3000), 3),
     (("SETBIT", "long2", 7, 1), 30),
-    (("APPEND", "long3", "x"), 30),
     (("SETRANGE", "long4", 0, "y"), 30),
-    (("EXPIRE", "long5", 10_000), 30),
     (("COPY", "long6", "copy", "REPLACE"), 30),
     (("INCRBYFLOAT", "float", f"{'1' * 4000}e-4900"), 1000),
     (("INFO",), 3000),
@@ -38,11 +36,11 @@ EXPENSIVE_COMMANDS: list[tuple[Command, int]] = [
     (("CONFIG", "GET", *[f"*[{'b' * 1000}]"] * 1000), 10),
 ]
 
-each_expensive_command = pytest.mark.parametrize(
-    ("command", "times"),
-    EXPENSIVE_COMMANDS,
-    ids=[f"{command[0]!s} {str(command[-1])[:10]}" for command, _ in EXPENSIVE_COMMANDS],
-)
+
+def each_command(table: list[tuple[Command, int]]) -> pytest.MarkDecorator:
+    """Runs a test with the arguments `command` and `times` of each row."""
+    names = [f"{command[0]!s} {str(command[-1])[:10]}" for command, _ in table]
+    return pytest.mark.parametrize(("command", "times"), table, ids=names)
 
 
 @contextmanager
