@@ -132,7 +132,7 @@ def test_buffers_shrink_after_large_request(start_cluster: StartCluster) -> None
             client.execute_command(*command)
             cluster.wait_for(
                 lambda: max(anonymous_bytes(cluster, node) for node in (1, 2, 3)) < limit,
-                what=f"memory to be released after {command[0]}",
+                what=f"memory to be released after {command[0]!s}",
             )
 
 
