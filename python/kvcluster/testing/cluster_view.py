@@ -62,7 +62,7 @@ class ClusterView:
         self._processes: dict[int, NodeProcess] = {}
         self._actions: list[Event] = []
         self._probes: dict[int, redis.Redis] = {}
-        self._query_errors: dict[int, str] = {}  # Of the nodes whose last query failed.
+        self._query_errors: dict[int, str] = {}  # A successful query removes the entry.
         self._expected_exits: set[int] = set()
 
     @property
@@ -168,7 +168,12 @@ class ClusterView:
         """
 
         def poll() -> T | None:
-            if not (value := condition()):
+            try:
+                value = condition()
+            except Unavailable:
+                self._raise_on_unexpected_exit()
+                raise
+            if not value:
                 self._raise_on_unexpected_exit()
             return value
 

@@ -7,6 +7,7 @@ import time
 from collections import deque
 from collections.abc import Callable, Iterable
 from contextlib import suppress
+from contextvars import ContextVar
 from pathlib import Path
 from typing import Any, TypeVar
 
@@ -20,6 +21,9 @@ _LOG_LINES = 15  # The logs of three nodes fit on one screen.
 _PAUSE_SHARE = 0.05
 _PAUSE_SECONDS_MIN = 0.005
 _PAUSE_SECONDS_MAX = 0.05  # A third of the shortest default election timeout.
+
+# The time at which the wait ends whose condition is being called.
+_enclosing_deadline = ContextVar("enclosing_deadline", default=float("inf"))
 
 
 def wait_until(
@@ -36,7 +40,8 @@ def wait_until(
 
     Args:
         what: The awaited event. The message of a failure starts with it.
-        timeout: Seconds after which no further call starts. With 0, there is one call.
+        timeout: Seconds after which no further call starts. With 0, there is one call. A wait or
+            query in `condition` ends at this time too.
         interval: Seconds between two calls. By default, it grows from 0.005 to 0.05 during the
             first second.
         retry_on: The errors of `condition` that mean "not yet". All other errors end the wait.
@@ -49,7 +54,9 @@ def wait_until(
         NodeFailed: `process` exited. The message includes that error too.
     """
     start = time.monotonic()
+    timeout = min(timeout, max(_enclosing_deadline.get() - start, 0))
     last_error: Exception | None = None
+    token = _enclosing_deadline.set(start + timeout)
     try:
         while True:
             try:
@@ -66,6 +73,8 @@ def wait_until(
     except Exception as error:
         attach_logs(error, logs)
         raise
+    finally:
+        _enclosing_deadline.reset(token)
 
 
 def attach_logs(error: BaseException, logs: Iterable[Path]) -> None:

@@ -1,5 +1,7 @@
 """Waits and queries: what they retry, when they give up and what a failure shows."""
 
+import os
+import signal
 import subprocess
 from pathlib import Path
 
@@ -37,6 +39,20 @@ def test_exit_of_process_ends_wait() -> None:
         pytest.raises(NodeFailed, match=r"exited with code 3.*nobody listens"),
     ):
         wait_until(refuse, "a reply", timeout=float("inf"), retry_on=OSError, process=process)
+
+
+def test_inner_wait_ends_with_outer_wait() -> None:
+    with pytest.raises(Timeout, match="inner"):
+        wait_until(lambda: wait_until(bool, "inner", timeout=float("inf")), "outer", timeout=0.01)
+    results = iter([False, False, True])
+    assert wait_until(lambda: next(results), "a later wait")
+
+
+def test_crash_during_query_is_reported_with_exit_code(start_cluster: StartCluster) -> None:
+    cluster = start_cluster(nodes=1, faults=False)
+    os.kill(cluster.pid(1), signal.SIGKILL)
+    with pytest.raises(NodeFailed, match="exit code -9"):
+        cluster.wait_for(lambda: cluster.status(1).id == 2, what="an impossible status")
 
 
 def test_query_is_repeated_while_node_runs(start_cluster: StartCluster) -> None:
