@@ -7,7 +7,6 @@ import sys
 from functools import partial
 from pathlib import Path
 
-from kvcluster import NodeFailed, Timeout
 from kvcluster.text.tables import table
 from tests.campaigns.compatibility.agent_frameworks import FRAMEWORKS, run_framework
 from tests.campaigns.compatibility.checks import CheckFactory, run_checks
@@ -27,7 +26,8 @@ from tests.campaigns.compatibility.size_cases import FAMILIES
 from tests.campaigns.compatibility.size_checks import size_checks
 from tests.campaigns.compatibility.sources import RESP_REPOSITORY
 from tests.campaigns.compatibility.suites import ClientSuite, suites
-from tests.campaigns.harness import BUILD, ROOT, HarnessError
+from tests.campaigns.harness import BUILD, ROOT
+from tests.campaigns.harness.failures import FAILURES
 from tests.campaigns.harness.packages import fetch_conda_program
 from tests.campaigns.harness.servers import redis_server, redis_version, three_node_cluster
 
@@ -141,7 +141,7 @@ def main() -> int:
     for name in [arguments.only] if arguments.only else names:
         try:
             section = _run(name, arguments)
-        except (HarnessError, NodeFailed, Timeout) as error:
+        except FAILURES as error:
             errors.append(f"{name} could not be run: {error}")
             continue
         sections.append(section)

@@ -14,6 +14,7 @@ from collections.abc import Callable, Iterable
 from tests.campaigns.compatibility.outcomes import Outcome, PartResult
 from tests.campaigns.compatibility.runner import Log
 from tests.campaigns.harness import HarnessError
+from tests.campaigns.harness.failures import FAILURES
 from tests.campaigns.harness.servers import ServerFactory, send_command
 
 # A name, and a function that raises `HarnessError` or `OSError` if the check fails.
@@ -40,7 +41,7 @@ def run_checks(
                 check()
                 if _term(server.port) != term:
                     raise CheckError("unexpected leader election")
-            except (HarnessError, OSError) as error:
+            except (*FAILURES, OSError) as error:
                 failures.append(Outcome(f"{part}::{name}", "failed", str(error)))
                 result = f"FAILED: {error}"
             log(f"{time.monotonic() - start_time:6.1f} s  {part}: {name}: {result}")

@@ -19,8 +19,8 @@ from tests.campaigns.compatibility.comparison import REDIS, VALKEY
 from tests.campaigns.compatibility.migration_data import WriteLoad, fill, has_field_ttls
 from tests.campaigns.compatibility.outcomes import Outcome, PartResult
 from tests.campaigns.compatibility.runner import Log
-from tests.campaigns.harness import HarnessError
 from tests.campaigns.harness.commands import KVCLUSTER, capture
+from tests.campaigns.harness.failures import FAILURES
 from tests.campaigns.harness.processes import Process
 from tests.campaigns.harness.servers import local_cluster, redis_server
 
@@ -53,7 +53,7 @@ def run_migration(part: str, program: Path | None, scale: float, log: Log) -> Pa
             start_time = time.monotonic()
             try:
                 result = step()
-            except (HarnessError, OSError, redis.RedisError) as error:
+            except (*FAILURES, OSError, redis.RedisError) as error:
                 log(f"{part}: {step.__name__}: FAILED: {error}")
                 names = [f"{part}::{failed.__name__}" for failed in steps[index:]]
                 failures = tuple(Outcome(name, "failed", str(error)) for name in names)

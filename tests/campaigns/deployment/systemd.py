@@ -15,7 +15,7 @@ from tests.campaigns.deployment.artifacts import argument_parser, find_artifact
 from tests.campaigns.deployment.docker import WHEEL_DOCKERFILE, Docker, private_docker
 from tests.campaigns.deployment.guide import Guide
 from tests.campaigns.deployment.old_artifacts import NEW_LEVEL, OLD_LEVEL, old_packages
-from tests.campaigns.harness import HarnessError
+from tests.campaigns.harness.failures import FAILURES
 
 ARCHIVE = "/var/lib/kvcluster-archive"
 HOST_IMAGE = "localhost/systemd-host"
@@ -257,5 +257,5 @@ def main() -> None:
 if __name__ == "__main__":
     try:
         main()
-    except HarnessError as error:
+    except FAILURES as error:
         sys.exit(str(error))

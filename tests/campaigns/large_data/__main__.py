@@ -12,6 +12,7 @@ from pathlib import Path
 
 from bench.machine import describe_run, is_in_memory
 from tests.campaigns.harness import BUILD, ROOT, HarnessError
+from tests.campaigns.harness.failures import FAILURES
 from tests.campaigns.large_data.containers import Containers
 from tests.campaigns.large_data.report import tables
 from tests.campaigns.large_data.steps import Campaign, Options
@@ -74,5 +75,5 @@ def main() -> int:
 if __name__ == "__main__":
     try:
         sys.exit(main())
-    except HarnessError as error:
+    except FAILURES as error:
         sys.exit(f"FAIL: {error}")

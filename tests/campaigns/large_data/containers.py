@@ -6,7 +6,8 @@ from dataclasses import replace
 from pathlib import Path
 
 from kvcluster import LocalCluster
-from kvcluster.cli.polling import poll
+from kvcluster.errors import Timeout
+from kvcluster.testing.waiting import wait_until
 from tests.campaigns.harness import HarnessError
 from tests.campaigns.harness.processes import anonymous_bytes
 from tests.campaigns.large_data.report import Usage
@@ -87,10 +88,14 @@ class ContainedCluster(LocalCluster):
 
     def find_event_loops(self) -> None:
         """Polls more often than the sampling does, because a busy loop rarely waits."""
-        for _ in poll(2, 0.005):
-            with suppress(FileNotFoundError, ProcessLookupError):
-                if all(self._event_loop(self.pid(node)) for node in self.running):
-                    return
+        with suppress(Timeout):  # The sampling goes on looking.
+            wait_until(
+                lambda: all(self._event_loop(self.pid(node)) for node in self.running),
+                "the event loops",
+                timeout=2,
+                interval=0.005,
+                retry_on=(FileNotFoundError, ProcessLookupError),
+            )
 
     def _event_loop(self, pid: int) -> Path | None:
         """The loop is the only thread that waits in epoll. It is unknown until it does."""

@@ -6,7 +6,8 @@ import shutil
 import sys
 
 from kvcluster import LocalCluster
-from tests.campaigns.harness import BUILD, HarnessError
+from tests.campaigns.harness import BUILD
+from tests.campaigns.harness.failures import FAILURES
 from tests.campaigns.porcupine.checker import build_checker, check_history, read_all_keys, report
 from tests.campaigns.upgrade.archive import Archive
 from tests.campaigns.upgrade.level_raise import Ledger
@@ -96,5 +97,5 @@ def main() -> int:
 if __name__ == "__main__":
     try:
         sys.exit(main())
-    except HarnessError as error:
+    except FAILURES as error:
         sys.exit(str(error))

@@ -8,13 +8,13 @@ from collections.abc import Callable, Sequence
 from contextlib import ExitStack
 from functools import partial
 
-from kvcluster import LocalCluster, NodeFailed, Timeout
+from kvcluster import LocalCluster
 from kvcluster.testing.waiting import wait_until
 from tests.campaigns.compatibility.checks import CheckError
 from tests.campaigns.compatibility.conversations.conversation import Conversation, Framework
 from tests.campaigns.compatibility.load_balancer import haproxy
 from tests.campaigns.compatibility.outcomes import outcome_line
-from tests.campaigns.harness import HarnessError
+from tests.campaigns.harness.failures import FAILURES
 from tests.campaigns.harness.processes import in_background
 from tests.campaigns.harness.servers import local_cluster
 
@@ -145,6 +145,6 @@ def main(framework: Framework) -> None:
     for title, scenario in SCENARIOS.items():
         try:
             status, message = "passed", _run(framework, scenario)
-        except (HarnessError, NodeFailed, Timeout) as error:
+        except FAILURES as error:
             status, message = "failed", str(error)
         print(outcome_line(status, f"{sys.argv[1]}::{title}", message), end="")

@@ -5,7 +5,6 @@ import tempfile
 import time
 from pathlib import Path
 
-from kvcluster import Timeout
 from tests.campaigns.deployment.artifacts import IMAGE, argument_parser, find_artifact
 from tests.campaigns.deployment.docker import base_archive, private_docker
 from tests.campaigns.deployment.kubernetes.cluster import (
@@ -17,7 +16,7 @@ from tests.campaigns.deployment.kubernetes.release import Release, eventually
 from tests.campaigns.deployment.kubernetes.steps import STEPS
 from tests.campaigns.deployment.old_artifacts import OLD_IMAGE, old_image
 from tests.campaigns.deployment.s3 import PORT, SEAWEEDFS
-from tests.campaigns.harness import HarnessError
+from tests.campaigns.harness.failures import FAILURES
 from tests.campaigns.harness.packages import (
     fetch_conda_program,
     install_conda,
@@ -104,7 +103,7 @@ def main() -> None:
             for name in options.steps:
                 print(time.strftime("%T"), name.replace("_", " "))
                 steps[name](Release(node, "kvcluster"))
-        except (HarnessError, Timeout, AssertionError):
+        except (*FAILURES, AssertionError):
             logs = "kubectl logs --prefix --ignore-errors -l app.kubernetes.io/name"
             print(node.shell(f"kubectl get pods; kubectl events | tail -20; {logs}"))
             raise
@@ -113,5 +112,5 @@ def main() -> None:
 if __name__ == "__main__":
     try:
         main()
-    except HarnessError as error:
+    except FAILURES as error:
         sys.exit(str(error))

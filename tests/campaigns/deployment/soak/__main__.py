@@ -15,8 +15,8 @@ import typer
 
 from kvcluster.cli.help_format import in_range
 from tests.campaigns.deployment.soak.run import run_soak
-from tests.campaigns.harness import HarnessError
 from tests.campaigns.harness.commands import UNSHARE
+from tests.campaigns.harness.failures import FAILURES
 
 
 def main(
@@ -53,7 +53,7 @@ def main(
     typer.echo(f"Seed {seed}. Writing logs and results to {folder}")
     try:
         report = run_soak(minutes * 60, rate, seed)
-    except HarnessError as error:
+    except FAILURES as error:
         sys.exit(f"FAIL: {error}")
     Path("results.json").write_text(json.dumps(asdict(report)))
     typer.echo(f"\n{report}\n")
