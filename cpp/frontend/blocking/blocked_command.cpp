@@ -78,7 +78,7 @@ bool BlockedCommand::wake(bool may_take) {
 
 void BlockedCommand::on_timer() {
   // A command without keys polls, and it does so once more at its deadline.
-  if (is_parked() && args_.empty()) return perform(on_event(Event::kWoken));
+  if (is_parked() && !has_keys()) return perform(on_event(Event::kWoken));
   if (context_.view.now() >= deadline_) return unblock(kv::Reply::nil());
   // KeyWaits wakes the waiters of these keys in their order.
   context_.key_waits.set_deadline(context_.client.id, deadline_);
@@ -92,7 +92,7 @@ void BlockedCommand::unblock(const kv::Reply& reply) {
 }
 
 void BlockedCommand::enforce_permissions() {
-  if (args_.empty()) return;
+  if (!has_keys()) return;
   const std::vector<BytesView> args(args_.begin(), args_.end());
   kv::Meter meter = unlimited_meter(context_.view);
   const auto denial =

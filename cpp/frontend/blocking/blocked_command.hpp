@@ -108,6 +108,7 @@ class BlockedCommand {
   [[nodiscard]] virtual Action on_reply(State from, kv::Reply reply, Index index) = 0;
   [[nodiscard]] virtual Action on_event(Event event) = 0;
 
+  [[nodiscard]] bool has_keys() const { return !args_.empty(); }  // false for WAIT and WAITAOF
   [[nodiscard]] bool has_claim() const { return state_ == State::kClaiming || is_writing(); }
   // Requires: is_parked().
   void perform(const Action& action);
