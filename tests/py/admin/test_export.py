@@ -13,6 +13,7 @@ import pytest
 import redis
 
 from kvcluster import Client, Corruption, LocalCluster, StorageError, admin
+from kvcluster.testing import wait_until
 from tests.campaigns.harness.servers import redis_server
 from tests.py.support.processes import HANG_SECONDS
 
@@ -246,12 +247,15 @@ def test_error_in_the_middle_of_a_value_leaves_no_files(client: Client, dump: Pa
     assert list(dump.parent.iterdir()) == []
 
 
-def test_sigterm_leaves_no_files(shared_cluster: LocalCluster, dump: Path) -> None:
+def test_sigterm_leaves_no_files(client: Client, dump: Path) -> None:
+    admin.take_backup(client, dump)
+    incomplete = dump.read_bytes()[:-20]  # The command waits for the rest.
+    dump.unlink()
     with subprocess.Popen([*EXPORT, str(dump), "--backup", "-"], stdin=subprocess.PIPE) as process:
         assert process.stdin is not None
-        process.stdin.write(bytes(len("age-encryption.org/")))  # Enough to rule out encryption.
+        process.stdin.write(incomplete)
         process.stdin.flush()
-        shared_cluster.wait_for(lambda: any(dump.parent.glob("*/state")), what="the temporary copy")
+        wait_until(lambda: any(dump.parent.glob("*/state")), "the temporary copy", process=process)
         process.send_signal(signal.SIGTERM)
         assert process.wait(HANG_SECONDS) == 130
     assert list(dump.parent.iterdir()) == []
