@@ -26,7 +26,9 @@ TIME_LIMIT_MS = 20
 MAX_DELAY_SECONDS = 0.15
 # These transactions stay below the time limit, unless each command copies its value.
 EDITS_OF_LARGE_VALUES: list[tuple[Command, int]] = [
+    (("SETBIT", "long2", 7, 1), 30),
     (("APPEND", "long3", "x"), 30),
+    (("SETRANGE", "long4", 0, "y"), 30),
     (("EXPIRE", "long5", 10_000), 30),
 ]
 

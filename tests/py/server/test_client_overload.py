@@ -135,6 +135,15 @@ def test_time_limit_stops_long_transaction(
     pytest.fail(f"a transaction of {length} commands did not reach the time limit")
 
 
+@each_command([row for row in EXPENSIVE_COMMANDS if row[0][0] in ("KEYS", "CONFIG")])
+def test_time_limit_interrupts_one_command(
+    loaded_node: LocalCluster, command: Command, times: int
+) -> None:
+    before = metric(loaded_node, "limit_hits_execution_time")
+    run_pipeline(loaded_node.port(1), [command] * times, transaction=False)
+    assert metric(loaded_node, "limit_hits_execution_time") == before + times
+
+
 def test_large_scans_cause_no_election(start_cluster: StartCluster) -> None:
     cluster = start_cluster(faults=False)
     leader = cluster.wait_for_leader()

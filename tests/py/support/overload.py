@@ -27,8 +27,6 @@ EXPENSIVE_COMMANDS: list[tuple[Command, int]] = [
     (("BITCOUNT", "long1"), 100),
     (("STRLEN", "long1"), 3000),
     (("EXISTS", *["long1"] * 3000), 3),
-    (("SETBIT", "long2", 7, 1), 30),
-    (("SETRANGE", "long4", 0, "y"), 30),
     (("COPY", "long6", "copy", "REPLACE"), 30),
     (("INCRBYFLOAT", "float", f"{'1' * 4000}e-4900"), 1000),
     (("INFO",), 3000),
