@@ -50,8 +50,8 @@ def test_inner_wait_ends_with_outer_wait() -> None:
 
 def test_crash_during_query_is_reported_with_exit_code(start_cluster: StartCluster) -> None:
     cluster = start_cluster(nodes=1, faults=False)
-    os.kill(cluster.pid(1), signal.SIGKILL)
-    with pytest.raises(NodeFailed, match="exit code -9"):
+    os.kill(cluster.pid(1), signal.SIGABRT)
+    with pytest.raises(NodeFailed, match="exit code -6"):
         cluster.wait_for(lambda: cluster.status(1).id == 2, what="an impossible status")
 
 
