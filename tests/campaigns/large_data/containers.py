@@ -88,7 +88,7 @@ class ContainedCluster(LocalCluster):
 
     def find_event_loops(self) -> None:
         """Polls more often than the sampling does, because a busy loop rarely waits."""
-        with suppress(Timeout):  # The sampling goes on looking.
+        with suppress(Timeout):  # The sampling continues the search.
             wait_until(
                 lambda: all(self._event_loop(self.pid(node)) for node in self.running),
                 "the event loops",

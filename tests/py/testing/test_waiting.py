@@ -13,13 +13,13 @@ from tests.py.support.clusters import PatientCluster, StartCluster
 
 
 def refuse() -> None:
-    raise ConnectionRefusedError("nobody listens")
+    raise ConnectionRefusedError("no listener")
 
 
 def test_timeout_shows_last_error_and_end_of_log(tmp_path: Path) -> None:
     log = tmp_path / "log"
     log.write_text("first line\n" + "line\n" * 100 + "last line\n")
-    with pytest.raises(Timeout, match=r"a reply: timed out .*nobody listens") as failure:
+    with pytest.raises(Timeout, match=r"a reply: timed out .*no listener") as failure:
         wait_until(refuse, "a reply", timeout=0, retry_on=OSError, logs=[tmp_path / "none", log])
     (note,) = failure.value.__notes__
     assert note.endswith("last line")
@@ -36,7 +36,7 @@ def test_only_listed_errors_are_retried() -> None:
 def test_exit_of_process_ends_wait() -> None:
     with (
         subprocess.Popen(["sh", "-c", "exit 3"]) as process,
-        pytest.raises(NodeFailed, match=r"exited with code 3.*nobody listens"),
+        pytest.raises(NodeFailed, match=r"exited with code 3.*no listener"),
     ):
         wait_until(refuse, "a reply", timeout=float("inf"), retry_on=OSError, process=process)
 
