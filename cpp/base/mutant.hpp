@@ -102,6 +102,15 @@ namespace kvcluster {
   X(SnapshotSkipsMessages, "subscribers stay connected when a snapshot skips messages")       \
   X(WatchSkipsChanges, "KV.WATCH continues after changes that were compacted")                \
   X(InvalidationOvertakes, "an invalidation is sent before the reply with the old value")     \
+  /* outages */                                                                               \
+  X(ClientsStay, "a node that cannot serve keeps its Redis clients")                          \
+  X(SubscribeGetsLoading, "a command that Redis accepts while it loads fails with LOADING")   \
+  X(AbandonedWriteRuns, "a write that an outage delayed runs after its client has hung up")   \
+  X(UnreadInputRuns, "input that lay unread in an outage runs after its client has hung up")  \
+  X(StaleForwardAccepted, "the leader accepts a write from a member that was silent")         \
+  X(AbsenceIgnored, "a node keeps its old connections after a long absence")                  \
+  X(OutageConfirmsPop, "a node confirms its pops after it has failed its clients")            \
+  X(ConfirmationWithoutMajority, "a leader without a majority logs a timed confirmation")     \
   /* redelivery */                                                                            \
   X(PopConfirmedEarly, "a pop is confirmed before its reply has left the node")               \
   X(PopInFlightReturned, "a pop is returned while its request is still in flight")            \

@@ -24,6 +24,7 @@ kv_layer(frontend
     clients/clients.cpp
     clients/connected_client.cpp
     clients/connections_by_address.cpp
+    clients/outage_handler.cpp
     clients/rdb_transfers.cpp
     clients/subscribers.cpp
     clients/waiting_clients.cpp

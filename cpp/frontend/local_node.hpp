@@ -15,6 +15,9 @@ class LocalNode : public NodeView {
   [[nodiscard]] bool is_leader() const override {
     return node::accepts_commands(phase()) && node().replica()->is_leader();
   }
+  [[nodiscard]] const replica::ServiceState& service() const override {
+    return node().replica() != nullptr ? node().replica()->service() : no_service_;
+  }
   [[nodiscard]] NodeId leader() const override;
   [[nodiscard]] std::string leader_client_address() const override;
   [[nodiscard]] const kv::StateMachine* state() const override {
@@ -70,6 +73,7 @@ class LocalNode : public NodeView {
   [[nodiscard]] StorageStatus storage_status() const;
 
   Instant started_;
+  replica::ServiceState no_service_{{}, started_};  // while there is no replica
 };
 
 }  // namespace kvcluster::frontend

@@ -113,6 +113,8 @@ class NodeView {
   // Returns true if this node is the leader and is ready to serve. Called for every command, so it
   // must be cheap.
   [[nodiscard]] virtual bool is_leader() const = 0;
+  // The result is valid until the node runs again.
+  [[nodiscard]] virtual const replica::ServiceState& service() const = 0;
   // Returns kNoNode if the leader is unknown.
   [[nodiscard]] virtual NodeId leader() const = 0;
   // Returns the leader's client address as host:port, or an empty string if it is unknown. A
@@ -168,6 +170,11 @@ class NodeView {
   NodeView(const NodeView&) = default;
   NodeView& operator=(const NodeView&) = default;
 };
+
+// Returns true if the node cannot serve, and fails commands without waiting.
+[[nodiscard]] inline bool is_unavailable(const NodeView& view) {
+  return !accepts_commands(view.phase()) || view.now() >= view.service().outage_deadline();
+}
 
 // Returns a feature level that all members support.
 [[nodiscard]] inline FeatureLevel applied_level(const NodeView& view) {

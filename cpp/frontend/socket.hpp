@@ -43,6 +43,9 @@ class Socket {
   // Returns true if the client has closed, half-closed or reset the connection, even if input is
   // still unread. Makes a system call.
   [[nodiscard]] virtual bool has_hung_up() const = 0;
+  // The time since the client could first send a command, or zero if that is unknown. Makes a
+  // system call. Requires: no output has been sent.
+  [[nodiscard]] virtual Duration age() const { return {}; }
   // Discards further input, sends the output and then calls Clients::on_closed().
   virtual void close_after_flush() = 0;
 

@@ -205,6 +205,10 @@ bool ClientConnection::has_hung_up() const {
          net::has_hung_up(stream_.socket());
 }
 
+Duration ClientConnection::time_since_sending() const {
+  return net::time_since_sending(stream_.socket());
+}
+
 void ClientConnection::set_idle_timeout(Duration timeout) {
   const bool changed = std::exchange(options_.idle_timeout, timeout) != timeout;
   if (changed && !closed_ && !closing_) arm_idle_timer();

@@ -89,6 +89,8 @@ class ClientConnection final : public Flushable,
   [[nodiscard]] std::size_t output_bytes() const { return output_.size(); }
   // Returns true if the client has closed, half-closed or reset the connection.
   [[nodiscard]] bool has_hung_up() const;
+  // See net::time_since_sending().
+  [[nodiscard]] Duration time_since_sending() const;
 
   // Returns the memory usage that is charged to ClientOptions::memory_total. Shared output counts
   // in full here, but only once in the total.

@@ -128,6 +128,14 @@ std::size_t unacknowledged_bytes(const tcp::socket& socket) {
   return is_known ? static_cast<std::size_t>(bytes) : 0;
 }
 
+Duration time_since_sending(const tcp::socket& socket) {
+  constexpr std::uint32_t kMaxTickMs = 10;  // the resolution of the kernel's value
+  ::tcp_info info{};
+  ::socklen_t size = sizeof(info);
+  if (::getsockopt(descriptor_of(socket), IPPROTO_TCP, TCP_INFO, &info, &size) != 0) return {};
+  return std::chrono::milliseconds(std::max(info.tcpi_last_data_sent, kMaxTickMs) - kMaxTickMs);
+}
+
 bool has_hung_up(const tcp::socket& socket) {
   ::pollfd request{.fd = descriptor_of(socket), .events = POLLRDHUP, .revents = 0};
   return ::poll(&request, 1, 0) > 0;  // POLLHUP and POLLERR are always reported

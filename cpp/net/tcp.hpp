@@ -9,6 +9,7 @@
 
 #include "base/endpoint.hpp"
 #include "base/result.hpp"
+#include "base/time.hpp"
 
 namespace kvcluster::net {
 
@@ -30,6 +31,9 @@ void set_close_on_exec(int descriptor);
 // Errors: kInvalidArgument if the host is unknown, kBusy if the lookup failed temporarily.
 [[nodiscard]] Result<std::vector<asio::ip::tcp::endpoint>> resolve(const Endpoint& endpoint);
 
+// Returns a lower bound on the time since this end last sent data, or else since the connection was
+// established. Returns zero for a Unix socket.
+[[nodiscard]] Duration time_since_sending(const asio::ip::tcp::socket& socket);
 // Returns the number of written bytes that the remote end has not acknowledged.
 [[nodiscard]] std::size_t unacknowledged_bytes(const asio::ip::tcp::socket& socket);
 // Returns true if the remote end has closed, half-closed or reset the connection.

@@ -13,10 +13,19 @@ Instant StallReporter::report_progress() {
   return now;
 }
 
+// Work reports its progress every few milliseconds, or announces a step that cannot. A longer gap
+// than the peers would excuse is a pause of the process or a hung disk.
+void StallReporter::check_for_interruption(Instant now) {
+  const Duration max_gap = announced_at_ ? raft::Config().disk_stall_timeout
+                                         : interval_ + replica::ServiceState::kMinOutage;
+  was_interrupted_ |= now - announced_at_.value_or(*began_at_) > max_gap;
+}
+
 void StallReporter::announce_busy() {
   const Instant now = ports_.machine.now();
-  announced_at_ = now;
   if (!began_at_) began_at_ = now;
+  check_for_interruption(now);
+  announced_at_ = now;
   ports_.observer.on_busy();
   const replica::Replica* const replica = ports_.peers.local().replica();
   if (replica == nullptr) return;
@@ -31,10 +40,12 @@ void StallReporter::finish() {
   replica::Replica* const replica = ports_.peers.local().replica();
   if (replica != nullptr && stalled()) {
     const Instant now = ports_.machine.now();
-    replica->resumed(now, now - *began_at_);
+    check_for_interruption(now);
+    replica->resumed(now, now - *began_at_, was_interrupted_);
   }
   began_at_.reset();
   announced_at_.reset();
+  was_interrupted_ = false;
 }
 
 }  // namespace kvcluster::node

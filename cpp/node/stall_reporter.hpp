@@ -24,10 +24,13 @@ class StallReporter final : public kv::ProgressReporter {
   void finish();
 
  private:
+  void check_for_interruption(Instant now);
+
   const Ports& ports_;
   Duration interval_;
   std::optional<Instant> began_at_;
   std::optional<Instant> announced_at_;
+  bool was_interrupted_ = false;
 };
 
 }  // namespace kvcluster::node

@@ -82,6 +82,8 @@ bool Core::Impl::leader_is_stuck() const {
   return uncommitted_since && now - *uncommitted_since >= stall_timeout();
 }
 
+bool Core::is_stuck() const { return impl_->leader_is_stuck(); }
+
 bool Core::Impl::may_campaign() const {
   return is_voter(config.self) && !repair_floor && !disk_stalled();
 }

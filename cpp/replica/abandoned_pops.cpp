@@ -18,22 +18,16 @@ constexpr Duration kMinOwnerSilence = std::chrono::seconds(5);
 std::vector<raft::Propose::Item> AbandonedPops::due_redeliveries() {
   const raft::Config& config = context_.options.raft;
   if (context_.now - checked_at_ < config.heartbeat_interval) return {};
-  // A stalled node receives no messages, so a stall counts only as a short time.
-  const Duration elapsed = std::min(context_.now - std::exchange(checked_at_, context_.now),
-                                    config.election_timeout_min);
-  std::map<NodeId, Duration> before = std::exchange(silence_, {});
-  if (std::exchange(term_, context_.core.term()) != term_) before.clear();
+  checked_at_ = context_.now;
   const kv::PendingPops& pending = context_.state.keyspace().pending_pops();
   if (pending.counts().empty() || !context_.core.ready()) return {};
 
-  const std::vector<raft::PeerStatus> peers = context_.core.status().peers;
   const Duration limit = std::max(kMinOwnerSilence, 2 * config.election_timeout_max);
   std::vector<raft::Propose::Item> entries;
   for (const auto& [owner, count] : pending.counts()) {
     if (owner == config.self) continue;
-    const auto peer = std::ranges::find(peers, owner, &raft::PeerStatus::id);
-    if (peer == peers.end() || !peer->recently_active) silence_[owner] = before[owner] + elapsed;
-    bool is_gone = context_.core.configuration().find(owner) == nullptr || silence_[owner] >= limit;
+    bool is_gone = context_.core.configuration().find(owner) == nullptr ||
+                   absences_.absence_of(owner) >= limit;
     if (mutated(Mutant::kLiveOwnerPopsReturned)) is_gone = true;
     // A settlement is idempotent, so one that is repeated before it is applied does no harm.
     if (!is_gone || !timekeeper_.may_propose()) continue;

@@ -3,12 +3,15 @@
 #include <absl/container/inlined_vector.h>
 
 #include <algorithm>
+#include <chrono>
 #include <cstdint>
 #include <iterator>
+#include <numeric>
 #include <utility>
 
 #include "kv/codec/command_entry.hpp"
 #include "kv/codec/request_format.hpp"
+#include "kv/error_line.hpp"
 #include "kv/machine/rehearsal.hpp"
 #include "replica/apply_entry.hpp"
 
@@ -19,12 +22,16 @@ constexpr std::uint64_t kMaxBatchWork = std::uint64_t{4} << 20U;  // in bytes pr
 constexpr std::size_t kMaxGroupEntries = 256;
 constexpr std::size_t kPrefetchGroup = kv::StateMachine::kPrefetchBatchSize;
 
+bool is_in_session(const raft::Entry& entry) {
+  BytesView request = kv::decode_command_entry(entry.payload.view()).value().request;
+  kv::take_acl_check(request);
+  return kv::peek_operation(request) == kv::Operation::kOnce;
+}
+
 // A short request can replay a saved reply of many megabytes. The node of the client builds that
 // reply itself, and only for a client that is still there.
 bool needs_full_reply(const Options& options, const raft::Entry& entry, const Origin& writer) {
-  BytesView request = kv::decode_command_entry(entry.payload.view()).value().request;
-  kv::take_acl_check(request);
-  const bool in_session = kv::peek_operation(request) == kv::Operation::kOnce;
+  const bool in_session = is_in_session(entry);
   return writer.is_local() ? options.wants_reply(writer.id, in_session) : !in_session;
 }
 
@@ -56,12 +63,7 @@ void Applier::apply_batch(std::size_t max_entries) {
     Origin* writer = responder_.writer_of(entry);
     if (writer == nullptr) writer = router_.writer_of(entry);
     if (!sequencer_.before_apply(entry, writer)) break;
-    const bool needs_reply =
-        writer != nullptr && needs_full_reply(context_.options, entry, *writer);
-    kv::Reply result = measure_and_apply(entry, writer, needs_reply);
-    if (auto* observer = context_.options.observer)
-      observer->on_applied(entry.id(), needs_reply ? &result : nullptr);
-    deliver_result(entry, std::move(result), begins_term);
+    deliver_result(entry, apply_for(entry, writer), begins_term);
   }
   if (2 * next_ >= queue_.size()) {  // amortizes the cost of moving the remaining entries
     queue_.erase(queue_.begin(), queue_.begin() + static_cast<std::ptrdiff_t>(next_));
@@ -131,6 +133,34 @@ void Applier::prefetch(std::span<const raft::Entry> entries) const {
   context_.state.prefetch_entries(commands);
 }
 
+std::optional<WallMillis> Applier::timestamp_if_late(const raft::Entry& entry) const {
+  const WallMillis stamp = kv::decode_command_entry(entry.payload.view()).value().time;
+  const std::chrono::milliseconds age(std::max(timekeeper_.estimate(), stamp) - stamp);
+  const bool is_late = age > kMaxReplyDelay && context_.service.is_overdue(context_.now - age);
+  return is_late && !is_in_session(entry) ? std::optional(stamp) : std::nullopt;
+}
+
+// A TTL runs from the entry's timestamp, but the holder of a lock counts it from the reply.
+kv::Reply Applier::apply_for(const raft::Entry& entry, Origin* writer) {
+  const bool needs_reply = writer != nullptr && needs_full_reply(context_.options, entry, *writer);
+  const auto apply = [&] {
+    kv::Reply result = measure_and_apply(entry, writer, needs_reply);
+    if (auto* observer = context_.options.observer)
+      observer->on_applied(entry.id(), needs_reply ? &result : nullptr);
+    return result;
+  };
+  if (!needs_reply || !context_.service.is_overdue(writer->arrived_at)) return apply();
+  const std::optional<WallMillis> stamp = timestamp_if_late(entry);
+  if (!stamp) return apply();
+  kv::Reply result;
+  const auto expiry = context_.state.first_expiry_of_new_keys([&] { result = apply(); });
+  if (!expiry || timekeeper_.estimate() <= std::midpoint(*stamp, *expiry)) return result;
+  return kv::Reply::error(kv::error_line(
+      "UNCERTAIN", {{"index", entry.index.value()}},
+      "the write was applied, but an outage delayed this reply by over half the TTL of a key that "
+      "it created. The key may have expired, so do not rely on it as a lock."));
+}
+
 kv::Reply Applier::measure_and_apply(const raft::Entry& entry, Origin* writer, bool needs_reply) {
   kv::StateMachine& state = context_.state;
   if (writer != nullptr) {
@@ -148,7 +178,8 @@ kv::Reply Applier::measure_and_apply(const raft::Entry& entry, Origin* writer, b
   const auto due = state.expiry_deadline(state.cluster_time());
   // Later entries and reads have waited for its records too.
   const Duration wait = entry.index == ready_through_ ? last_wait_ : Duration{};
-  purges_.on_applied(wait + (context_.read_clock() - begin), due && *due <= state.cluster_time());
+  timekeeper_.purges().on_applied(wait + (context_.read_clock() - begin),
+                                  due && *due <= state.cluster_time());
   return result;
 }
 

@@ -12,29 +12,10 @@
 
 namespace kvcluster::replica {
 
-// Extends the deadlines of requests while the cluster is busy with long requests, and ends them
-// early in a long outage.
+// Extends the deadlines of requests while the cluster is busy with long requests.
 class Timeouts {
  public:
-  Timeouts(const Options& options, Instant start) : options_(options), outage_begin_(start) {}
-
-  void set_has_leader(Instant now, bool has_leader) {
-    if (has_leader == !is_in_outage()) return;
-    if (!has_leader) outage_begin_ = now;
-    outage_end_ = has_leader ? now : Instant::max();
-  }
-  // The end of Options::election_wait for a request. Requires: there is no leader.
-  [[nodiscard]] Instant election_deadline(Instant arrival) const {
-    return std::max(arrival, outage_begin_) + options_.election_wait;
-  }
-  // From this time on, no request waits for a leader. Instant::max() while there is a leader.
-  [[nodiscard]] Instant outage_deadline() const {
-    return is_in_outage() ? outage_begin_ + options_.leader_wait : Instant::max();
-  }
-  // Returns true if the last outage took more than an election's time between `begin` and `end`.
-  [[nodiscard]] bool had_outage(Instant begin, Instant end) const {
-    return std::min(end, outage_end_) - std::max(begin, outage_begin_) > options_.election_wait;
-  }
+  explicit Timeouts(const Options& options) : options_(options) {}
 
   // Gives every pending request a full timeout from now, up to max_extension() beyond its deadline.
   void restart(Instant now) { earliest_ = now + options_.request_timeout; }
@@ -48,7 +29,6 @@ class Timeouts {
   }
 
  private:
-  [[nodiscard]] bool is_in_outage() const { return outage_end_ == Instant::max(); }
   // A request may have to wait for several long requests, each of which runs twice: once as a dry
   // run and once when it is applied.
   [[nodiscard]] Duration max_extension() const {
@@ -56,9 +36,6 @@ class Timeouts {
   }
 
   const Options& options_;
-  // The last period in which this node knew no leader.
-  Instant outage_begin_;
-  Instant outage_end_ = Instant::max();
   Instant earliest_ = Instant::min();
 };
 
@@ -69,6 +46,7 @@ struct Context {
   kv::StateMachine& state;
   Outbox& outbox;
   Timeouts& timeouts;
+  ServiceState& service;
   Stopwatch& stopwatch;
   Rehearser& rehearser;
 

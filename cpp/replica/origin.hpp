@@ -17,6 +17,7 @@ struct Origin {
   Instant retry_deadline = Instant::max();  // the request is not retried after this time
   bool is_sequenced = false;                // a write whose completion the Sequencer needs
   Duration execution_time{};                // so far
+  Instant arrived_at{};                     // at this node's replica
 
   [[nodiscard]] bool is_local() const { return node == kNoNode; }
   // For a rehearsed request. The time makes it differ from those of other processes.

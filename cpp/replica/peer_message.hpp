@@ -180,6 +180,25 @@ struct Busy {
   friend bool operator==(const Busy&, const Busy&) = default;
 };
 
+// The leader sends this with its heartbeats, from feature level 4. See absence_tracker.hpp.
+struct ContactReport {
+  static constexpr std::uint64_t kNewTerm = 1;  // higher sequence numbers follow a silence
+  Term term{};
+  // Unless this is 0, the leader declines the receiver's writes until it is acknowledged.
+  std::uint64_t sequence = 0;
+  Duration absence{};  // for which the leader has served without the receiver
+  // The latest cluster time at which a leader had a majority, in any term and in an earlier term.
+  WallMillis served_until = 0;
+  WallMillis served_before_term = 0;
+  friend bool operator==(const ContactReport&, const ContactReport&) = default;
+};
+
+struct ContactAck {
+  Term term{};
+  std::uint64_t sequence = 0;
+  friend bool operator==(const ContactAck&, const ContactAck&) = default;
+};
+
 // Shares subscriptions and connections outside the log. See frontend/presence/presence.hpp.
 struct PresenceRequest {
   enum class Kind : std::uint8_t {
@@ -205,7 +224,7 @@ using PeerMessage =
     std::variant<raft::Message, Forward, ForwardReply, ReadIndexRequest, ReadIndexReply,
                  ChecksumReport, ChecksumVerdict, GenesisOffer, ClockReport, JoinRequest, Busy,
                  PresenceRequest, PresenceReply, UntimedReadIndexReply, ConnectionForward,
-                 UsageReport, TimeUsed, ExecutionReport>;
+                 UsageReport, TimeUsed, ExecutionReport, ContactReport, ContactAck>;
 
 // Returns nullptr unless the message is a forwarded write of either type.
 [[nodiscard]] inline const Forward* as_forward(const PeerMessage& message) {

@@ -34,6 +34,7 @@
 #include "replica/cold_wait.hpp"
 #include "replica/disk_space.hpp"
 #include "replica/peer_message.hpp"
+#include "replica/service_state.hpp"
 
 namespace kvcluster::replica {
 
@@ -52,7 +53,7 @@ class EntryObserver {
 
 // How long the client of a connection waits for a leader.
 enum class ClientWait : std::uint8_t {
-  kHungUp,    // like kElection, and the rest of its pipeline is dropped if a request then fails
+  kHungUp,    // like kElection, but an outage or a failed request drops the rest of its pipeline
   kElection,  // Options::election_wait, for a client that can move to another node
   kOutage,    // Options::leader_wait, for a client that expects no command to fail
 };
@@ -228,8 +229,9 @@ class Replica {
   // command is executing.
   [[nodiscard]] std::vector<NodeId> peers_awaiting_heartbeats() const;
   // Reports that this node was busy and processed no events for the duration `stall`. That time
-  // does not count toward the timeouts for its disk and its followers.
-  void resumed(Instant now, Duration stall);
+  // does not count toward the timeouts for its disk and its followers. It counts as an outage only
+  // if the work `was_interrupted`, as by a pause of the process.
+  void resumed(Instant now, Duration stall, bool was_interrupted = false);
   void set_limits(const kv::Limits& limits);
   void peer_lost(Instant now, NodeId peer);
   void checkpointed(Instant now, Index through);  // the checkpoint must be durable
@@ -262,6 +264,7 @@ class Replica {
   [[nodiscard]] const raft::Core& core() const;
   [[nodiscard]] const kv::StateMachine& state() const;
   [[nodiscard]] StateHashStatus state_hash_status() const;
+  [[nodiscard]] const ServiceState& service() const;
   // Returns true if this node's state is so far behind the leader's that reads may time out.
   [[nodiscard]] bool is_lagging() const;
   // This node's estimate of the cluster time at its last event. The state's own time does not

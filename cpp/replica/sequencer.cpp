@@ -111,7 +111,7 @@ void Sequencer::on_completed(const Origin& write, Outcome outcome, Index index,
   }
   if (!started.has_short_reply) resize_window(connection, reply_bytes);
   connection.has_failed = outcome == Outcome::kNoLeader || outcome == Outcome::kUncertain;
-  const bool is_late = context_.timeouts.had_outage(started.started_at, context_.now);
+  const bool is_late = context_.service.is_overdue(started.started_at);
   if ((connection.has_failed || is_late) && !connection.is_abandoned)
     connection.is_abandoned = context_.has_hung_up(write.connection);
   if (connection.is_active) next_deadline_ = context_.now;
@@ -325,10 +325,10 @@ Instant Sequencer::leader_deadline(Connection& connection) const {
   const Origin& read = connection.reads.front().origin;
   const Instant arrival = read.retry_deadline - options.request_timeout;
   Instant deadline =
-      std::max(context_.timeouts.election_deadline(arrival), connection.next_client_check);
+      std::max(context_.service.election_deadline(arrival), connection.next_client_check);
   if (deadline <= context_.now && options.client_wait(read.connection) == ClientWait::kOutage)
     deadline = connection.next_client_check = context_.now + options.raft.heartbeat_interval;
-  return std::min(deadline, context_.timeouts.outage_deadline());
+  return std::min(deadline, context_.service.outage_deadline());
 }
 
 // A read does not time out while it waits for writes, which have their own timeouts.
@@ -338,7 +338,7 @@ void Sequencer::expire_reads(Connection& connection) {
     const bool has_index = read.min_index || read_index_.has_index(read.origin.sequence);
     Instant deadline = read_deadline(
         context_, read.awaits_expiry ? connection.delayed_until : read.origin.retry_deadline);
-    if (!has_index && context_.core.leader() == kNoNode)
+    if (!has_index && !context_.service.has_leader())
       deadline = std::min(deadline, leader_deadline(connection));
     if (context_.now < deadline) {
       next_deadline_ = std::min(next_deadline_, deadline);

@@ -28,6 +28,7 @@ class ClientSocket final : public frontend::Socket, net::ClientHandler {
   [[nodiscard]] wire::OutputBuffer& output() override { return connection_->output_buffer(); }
   void schedule_flush() override { std::ignore = connection_->output(); }
   [[nodiscard]] bool has_hung_up() const override { return connection_->has_hung_up(); }
+  [[nodiscard]] Duration age() const override { return connection_->time_since_sending(); }
   void close_after_flush() override { connection_->close_after_flush(); }
   void set_flow(frontend::Flow flow) override {
     switch (flow) {

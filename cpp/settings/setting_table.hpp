@@ -260,8 +260,8 @@ inline constexpr auto kRows<NodeOptions> = std::to_array<Row<NodeOptions>>({
       Details{.min = 1, .max = kMaxMillis}}},
     {&NodeOptions::leader_wait,
      {"leader-wait-ms", "MS",
-      "Time without a leader after which commands fail instead of waiting; 0 means twice the "
-      "maximum election timeout",
+      "Time without a leader after which the node fails commands and disconnects Redis clients; 0 "
+      "means twice the maximum election timeout",
       Details{.max = kMaxMillis}}},
     {&NodeOptions::min_watchdog_time,
      {"min-watchdog-time-ms", "MS",

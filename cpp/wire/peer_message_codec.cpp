@@ -191,6 +191,10 @@ class MessageReader {
   void validate(const replica::ReadIndexReply& reply) {
     if (reply.time > kMaxMillis) reject("clock value out of range");
   }
+  void validate(const replica::ContactReport& report) {
+    if (std::max(report.served_until, report.served_before_term) > kMaxMillis)
+      reject("clock value out of range");
+  }
   // Indices are consecutive and terms never decrease (dissertation, 3.5).
   void validate(const raft::AppendEntries& append) {
     for (raft::EntryId previous = append.prev; const raft::Entry& entry : append.entries) {

@@ -37,6 +37,9 @@ bool is_ready_to_save(const CommandCall& call) {
 
 // As in Redis, the node keeps running if the dump fails.
 void dump_and_stop(const CommandCall& call) {
+  // A retryable error would close the connection, which clients take for success.
+  if (const auto error = not_serving_error(call.view))
+    return call.send_error("ERR Errors trying to SHUTDOWN: " + *error);
   if (!is_ready_to_save(call)) return;
   const std::uint64_t id = call.submitter.defer({.pauses_input = true});
   call.submitter.transform(
@@ -137,20 +140,20 @@ void run_sync(const CommandCall& call, Listeners& listeners) {
 }  // namespace
 
 constexpr LocalFamily kSaveCommands = {
-    {"bgsave", "[SCHEDULE]", kAdmin, "server", "Like SAVE, but does not wait.",
+    {"bgsave", "[SCHEDULE]", kAdmin | kNoLoading, "server", "Like SAVE, but does not wait.",
      handler<run_bgsave>},
     {"lastsave", "", kFast | kAdmin, "server",
      "Returns the Unix time of this node's dump file, or else of its last checkpoint.",
      handler<run_lastsave>, kQueue},
-    {"psync", "replicationid offset", kAdmin | kVariadic, "server",
+    {"psync", "replicationid offset", kAdmin | kVariadic | kNoLoading, "server",
      "Returns an error, because Redis cannot be a replica of a node.", handler<run_psync>},
     {"replconf", "[option value [option value ...]]", kAdmin, "server",
      "Prepares the connection for SYNC.", handler<run_replconf>},
-    {"save", "", kAdmin, "server", "Writes a checkpoint, and this node's dump file if it has one.",
-     handler<run_save>},
+    {"save", "", kAdmin | kNoLoading, "server",
+     "Writes a checkpoint, and this node's dump file if it has one.", handler<run_save>},
     {"shutdown", "[NOSAVE|SAVE] [NOW] [FORCE] [ABORT]", kAdmin, "server",
      "Stops this node if it is the only member. No option discards data.", handler<run_shutdown>},
-    {"sync", "", kAdmin, "server",
+    {"sync", "", kAdmin | kNoLoading, "server",
      "Sends all data as an RDB file for redis-cli, and closes the connection.", handler<run_sync>},
 };
 

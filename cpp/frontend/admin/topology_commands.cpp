@@ -232,6 +232,7 @@ constexpr LocalSubcommand kSentinelSubcommands[] = {
 };
 
 HandlerResult run_sentinel(const CommandCall& call, Parts& parts) {
+  call.client.chooses_node = true;
   if (call.args.size() == 3) parts.listeners.master_switch.record_name(call.args[2]);
   return run_subcommand(kSentinelSubcommands, call, parts);
 }
@@ -269,7 +270,7 @@ constexpr LocalFamily kTopologyCommands = {
      "Does nothing, because slots never migrate. Requires cluster-enabled.", handler<run_asking>,
      kQueue},
     kv::with_subcommands<kClusterSubcommands, LocalCommand>(
-        {"cluster", "INFO|KEYSLOT|MYID|NODES|SHARDS|SLOTS [key]", 0, "cluster",
+        {"cluster", "INFO|KEYSLOT|MYID|NODES|SHARDS|SLOTS [key]", kNoLoading, "cluster",
          "Returns the topology for Redis Cluster clients. Requires cluster-enabled.",
          handler<run_cluster>, kQueue}),
     {"kv.nodes", "", 0, "kvcluster",

@@ -67,6 +67,10 @@ void ClientLog::subscriber_closed(Instant now, std::string_view client, std::str
             {{"event", "subscriber_closed"}, {"address", client}});
 }
 
+void ClientLog::outage(Instant now, std::string_view event, std::string_view message) {
+  if (outages_.try_acquire(now, event)) log_.warn(message, {{"event", event}});
+}
+
 void ClientLog::wrong_password(Instant now, std::string_view address) {
   const auto suppressed = passwords_.try_acquire(now, address);
   if (!suppressed) return;

@@ -46,11 +46,15 @@ std::uint64_t Clients::accept(std::unique_ptr<Socket> socket) {
   }
   ++parts_.stats.counters.connections_accepted;
   ++parts_.stats.counters.connections_open;
+  outages_.on_accepted(*client);
   return id;
 }
 
 std::size_t Clients::on_input(std::uint64_t id, BytesView bytes) {
-  ConnectedClient& client = *find(id);
+  outages_.check_for_recovery();
+  ConnectedClient* const found = find(id);
+  if (found == nullptr) return 0;
+  ConnectedClient& client = *found;
   client.last_used = ++lru_clock_;
   client.socket->schedule_flush();
   const std::uint64_t watches = parts_.listeners.watches.added();
@@ -153,7 +157,7 @@ std::vector<replica::Outgoing> Clients::poll(Instant now) {
     if (const auto requests = next++; requests->second.deadline <= now) release_abandoned(requests);
   }
   resume_paused(now);
-  subscribers_.close_listeners_if_isolated(now);
+  outages_.poll(now);
   waiting_.poll(now);
   parts_.pops.poll(now);
   passwords_.poll(now);
@@ -211,6 +215,9 @@ void Clients::complete(replica::Completion&& completion) {
   const std::uint64_t id = connection_of(completion.id);
   if (completion.id == PasswordHistory::kRequestId) return passwords_.complete(completion);
   if (id == 0) return parts_.pops.complete(completion);
+  using enum replica::Completion::Outcome;
+  if (completion.outcome == kNoLeader || completion.outcome == kUncertain)
+    outages_.on_request_failed(completion.outcome, client_wait(id));
   evict_to_fit(id, completion.reply);
   ConnectedClient* const client = find(id);
   if (client == nullptr) {
@@ -233,7 +240,9 @@ replica::ClientWait Clients::client_wait(std::uint64_t id) const {
   using enum replica::ClientWait;
   if (id == 0) return kElection;  // the node repeats its own requests
   const auto found = by_id_.find(id);
-  if (found == by_id_.end() || found->second->socket->has_hung_up()) return kHungUp;
+  if (found == by_id_.end() || found->second->connection.is_abandoned() ||
+      found->second->socket->has_hung_up())
+    return kHungUp;
   return found->second->connection.waits_through_outage() ? kOutage : kElection;
 }
 

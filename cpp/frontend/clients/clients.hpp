@@ -26,6 +26,7 @@
 #include "frontend/acl/password_history.hpp"
 #include "frontend/clients/client_log.hpp"
 #include "frontend/clients/connections_by_address.hpp"
+#include "frontend/clients/outage_handler.hpp"
 #include "frontend/clients/rdb_transfers.hpp"
 #include "frontend/clients/subscribers.hpp"
 #include "frontend/clients/waiting_clients.hpp"
@@ -143,6 +144,7 @@ class Clients final : public node::Clients, ClientHost {
   RdbTransfers rdb_transfers_{*this, view_, parts_.stats.limit_hits};
   Subscribers subscribers_{
       *this, view_, parts_.listeners, parts_.stats.limit_hits, parts_.registry.memory(), log_};
+  OutageHandler outages_{*this, parts_, subscribers_, log_};
 
   // Ordered, so that the simulator is deterministic.
   std::map<std::uint64_t, std::unique_ptr<ConnectedClient>> clients_;

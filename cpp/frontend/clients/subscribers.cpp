@@ -1,7 +1,6 @@
 #include "frontend/clients/subscribers.hpp"
 
 #include <algorithm>
-#include <chrono>
 #include <ranges>
 #include <tuple>
 #include <utility>
@@ -12,9 +11,6 @@
 namespace kvcluster::frontend {
 
 namespace {
-
-// An election takes well under a second with the default timeouts, so it never closes listeners.
-constexpr Duration kMinIsolationTime = std::chrono::seconds(5);
 
 // Limits are checked whenever deliveries may have taken this much memory.
 constexpr std::size_t kCheckIntervalBytes = std::size_t{4} << 20U;
@@ -165,11 +161,7 @@ void Subscribers::enforce_output_limits() {
   }
 }
 
-void Subscribers::close_listeners_if_isolated(Instant now) {
-  if (view_.leader() != kNoNode) return leaderless_since_.reset();
-  if (!leaderless_since_) leaderless_since_ = now;
-  const Duration limit = std::max(kMinIsolationTime, view_.options().election_wait());
-  if (now - *leaderless_since_ < limit) return;
+void Subscribers::close_listeners() {
   if (mutated(Mutant::kListenersStay)) return;
   ConnectionIds listeners = subscribed_before(Index(UINT64_MAX));
   for (const std::uint64_t id : listeners_.watches.connections()) {

@@ -8,7 +8,6 @@
 
 #include <absl/container/flat_hash_map.h>
 
-#include <optional>
 #include <string_view>
 #include <tuple>
 #include <vector>
@@ -36,9 +35,9 @@ class Subscribers {
   void announce_leader();
   void feed_monitors();
   // A node without a leader applies no entries, which its clients cannot distinguish from an idle
-  // cluster. If that outlasts an election, this closes the subscribers, watchers and tracking
-  // connections, so that they reconnect to another node. Called in every event loop iteration.
-  void close_listeners_if_isolated(Instant now);
+  // cluster. This closes the subscribers, watchers and tracking connections, so that they reconnect
+  // to another node.
+  void close_listeners();
 
  private:
   using ConnectionIds = std::vector<std::uint64_t>;
@@ -63,7 +62,6 @@ class Subscribers {
   LimitHits& limit_hits_;
   const MemoryShare::Total& client_memory_;
   ClientLog& log_;
-  std::optional<Instant> leaderless_since_;
   Index published_to_;  // the log index of the latest message
 
   // These members are reset by enforce_output_limits().

@@ -41,7 +41,6 @@ void WaitingClients::poll(Instant now) {
   if (now < wait_deadline_) return;
   wait_deadline_ = Instant::max();
   check_waits();
-  if (parts_.key_waits.empty()) leader_last_seen_ = Instant{};  // restarts with the next wait
   schedule_wait_check();
 }
 
@@ -129,10 +128,8 @@ void WaitingClients::check_waits() {
   if (!accepts_commands(view.phase()))
     for_each(waits.all(),
              [](Connection& connection) { connection.blocker().wake(/*may_take=*/false); });
-  if (view.leader() != kNoNode || leader_last_seen_ == Instant{}) {
-    leader_last_seen_ = now;
-  } else if (now - leader_last_seen_ > view.options().election_wait()) {
-    const bool is_long_outage = now - leader_last_seen_ > view.options().effective_leader_wait();
+  if (now >= view.service().election_deadline()) {
+    const bool is_long_outage = now >= view.service().outage_deadline();
     ConnectionIds failing = waits.all();
     std::erase_if(failing, [&](std::uint64_t id) {
       Connection& connection = host_.find(id)->connection;

@@ -65,7 +65,6 @@ class WaitingClients {
   Instant push_deadline_ = Instant::max();  // for push_changes()
   std::uint64_t push_first_ = 0;            // the connection that is served first
   Instant next_progress_notification_{};
-  Instant leader_last_seen_{};
   bool serve_scheduled_ = false;
   std::set<kv::AwaitedKey> reserved_keys_;  // check_waits() serves them again
 };

@@ -128,6 +128,8 @@ Reply run_kv_hello(const CommandCall& /*call*/) { return Reply::ok(); }
 
 Reply run_ping(const CommandCall& call) {
   if (call.args.size() > 2) return wrong_arity("ping");
+  if (call.client.is_plain_redis() && is_unavailable(call.view))
+    return Reply::error(unavailable_error(call.view));
   return call.args.size() == 2 ? Reply::bulk(call.args[1]) : Reply::simple("PONG");
 }
 
@@ -140,6 +142,7 @@ Reply run_quit(const CommandCall& call) {
 
 Reply run_readonly(const CommandCall& call) {
   call.client.readonly = true;
+  call.client.chooses_node = true;
   return Reply::ok();
 }
 
@@ -187,7 +190,7 @@ constexpr LocalFamily kConnectionCommands = {
     {"kv.minindex", "index", kFast | kConnection, "kvcluster",
      "Makes this connection's READONLY reads wait until an index is applied.",
      handler<run_minindex>},
-    {"ping", "[message]", kFast, "connection", "Returns PONG, or the given message.",
+    {"ping", "[message]", kFast | kNoLoading, "connection", "Returns PONG, or the given message.",
      handler<run_ping>, kQueue},
     {"quit", "", kFast | kNoAuth | kVariadic, "connection", "Closes the connection.",
      handler<run_quit>, kRun},

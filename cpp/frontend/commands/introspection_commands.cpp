@@ -90,7 +90,9 @@ Reply run_command(const CommandCall& call) {
 }
 
 Reply run_info(const CommandCall& call, const Parts& parts) {
-  return Reply::bulk(info_text(parts, call.args.subspan(1)));
+  const bool is_loading = call.client.is_plain_redis() ? is_unavailable(call.view)
+                                                       : !accepts_commands(call.view.phase());
+  return Reply::bulk(info_text(parts, call.args.subspan(1), is_loading));
 }
 
 Reply run_memory_stats(const CommandCall& call, const Parts& parts) {

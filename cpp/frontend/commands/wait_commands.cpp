@@ -47,10 +47,10 @@ HandlerResult run_waitaof(const CommandCall& call) {
 }  // namespace
 
 constexpr LocalFamily kWaitCommands = {
-    {"wait", "replicas milliseconds", kBlocking, "generic",
+    {"wait", "replicas milliseconds", kBlocking | kNoLoading, "generic",
      "Waits until the given number of followers have this connection's writes.", handler<run_wait>,
      kQueue},
-    {"waitaof", "local replicas milliseconds", kBlocking, "generic",
+    {"waitaof", "local replicas milliseconds", kBlocking | kNoLoading, "generic",
      "Waits until the leader and followers have synced this connection's writes.",
      handler<run_waitaof>, kQueue},
 };

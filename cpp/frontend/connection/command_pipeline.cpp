@@ -95,6 +95,7 @@ bool CommandPipeline::admit_and_record(Args args) {
   if (client_.is_closing()) return false;
   const CommandCall call{args,   client_,   parts_.view, options_, parts_.batch,
                          queue_, recorder_, submitter_,  catch_up_};
+  if (!flow_.admit(call)) return false;
   if (parts_.registry.pause() && flow_.apply_client_pause(call)) return false;
   const LocalCommand* const local = find_local_command(args[0]);
   const kv::Command* command = local;
@@ -102,6 +103,7 @@ bool CommandPipeline::admit_and_record(Args args) {
   if (equals_ignoring_case(args[0].substr(0, 3), "kv.")) client_.understands_kv_errors = true;
   const auto attribution = recorder_.attribute_errors_to(args);
   recorder_.begin_command(command, args);
+  submitter_.begin_command(command);
   const bool may_keep =
       local != nullptr || (command != nullptr && command->has(kv::Command::kBlocking));
   const Status charged = charge_arguments(parts_.view, args.size(), parser_.consumed(), may_keep);

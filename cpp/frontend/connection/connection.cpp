@@ -7,6 +7,8 @@
 #include <utility>
 
 #include "base/check.hpp"
+#include "base/mutant.hpp"
+#include "frontend/reply/client_errors.hpp"
 
 namespace kvcluster::frontend {
 
@@ -36,6 +38,20 @@ std::size_t Connection::feed(BytesView input) {
   return pipeline_.feed(input);
 }
 
+void Connection::on_output() {
+  pops_.on_output();
+  if (submitter_.loading_error()) leave_unavailable_node();
+}
+
+// Libraries retry on the same connection after LOADING, so it closes as soon as the client has the
+// reason. A health check or an operator may send INFO after PING.
+void Connection::leave_unavailable_node() {
+  if (mutated(Mutant::kClientsStay)) return;
+  if (queue_.empty() && client_.is_plain_redis() && client_.last_command != "ping" &&
+      is_unavailable(view_))
+    close(CloseReason::kNodeUnavailable);
+}
+
 void Connection::complete(replica::Completion&& completion) {
   ReplyQueue::PendingReply* const waiting =
       queue_.pending_at(queue_.full_number(completion.id, kReplyNumberMask));
@@ -51,7 +67,9 @@ void Connection::deliver(replica::Completion&& completion) {
   using enum replica::Completion::Outcome;
   // A successful write shows the client that its last pop is final, but the confirmation has
   // failed.
-  if (completion.outcome == kReplied && pops_.is_unconfirmed_at(completion.index))
+  const bool is_write = completion.index != Index{};
+  if (completion.outcome == kReplied &&
+      (pops_.is_unconfirmed_at(completion.index) || (is_abandoned_ && is_write)))
     completion.outcome = kUncertain;
   // The rest of the input could otherwise run long after the client has gone.
   if (queue_.is_output_closed() && completion.outcome != kReplied && completion.outcome != kRefused)
@@ -71,6 +89,11 @@ void Connection::deliver(replica::Completion&& completion) {
     }
   }
   kv::Reply reply = submitter_.resolve(std::move(completion), waiting);
+  if (const auto* const error = std::get_if<kv::ErrorReply>(&reply.value);
+      error != nullptr && waiting.must_not_fail && is_retryable(error->text)) {
+    queue_.discard_from(id, kReplyNumberMask);
+    close(CloseReason::kNodeUnavailable);
+  }
   if (waiting.kind == ReplyKind::kBlocking) return blocker_.complete(std::move(reply), index);
   if (waiting.kind == ReplyKind::kCatchUp) return catch_up_.complete(id, waiting, std::move(reply));
   submitter_.deliver(id, waiting, reply);
@@ -88,6 +111,24 @@ void Connection::consume_script_traces(replica::Completion& completion) {
 void Connection::close(CloseReason reason) {
   client_.close(reason);
   blocker_.unblock(kv::Reply::nil());
+}
+
+void Connection::abandon(CloseReason reason) {
+  is_abandoned_ = true;
+  close(reason);
+}
+
+void Connection::abort(CloseReason reason) {
+  is_aborted_ = true;
+  queue_.discard_from(queue_.first_unsent(), UINT64_MAX);
+  abandon(reason);
+}
+
+bool Connection::is_finished() const {
+  if (!client_.is_closing()) return false;
+  const bool is_delayed =
+      client_.close_reason() == CloseReason::kNodeUnavailable && client_.is_paused();
+  return is_aborted_ || (queue_.empty() && !pops_.is_sending() && !is_delayed);
 }
 
 bool Connection::waits_through_outage() const {

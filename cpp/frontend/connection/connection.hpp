@@ -31,7 +31,7 @@ class Connection {
   // Turns the result of a request into the reply of its command. Ignores unknown request ids.
   void complete(replica::Completion&& completion);
   // Called after output was written or discarded.
-  void on_output() { pops_.on_output(); }
+  void on_output();
   // Called at ClientState::paused_until.
   void on_pause_end() { flow_.on_timer(); }
   void on_users_changed() { login_.on_users_changed(); }
@@ -44,9 +44,12 @@ class Connection {
   // Closing has three steps. close() calls ClientState::close() and ends any wait without a reply.
   // Clients closes the socket once is_finished(), and calls on_closed() when the socket has gone.
   void close(CloseReason reason);
-  [[nodiscard]] bool is_finished() const {
-    return client_.is_closing() && queue_.empty() && !pops_.is_sending();
-  }
+  // Like close(), but the pending writes are dropped if possible, and none of them succeeds.
+  void abandon(CloseReason reason);
+  // Like abandon(), but discards the pending replies instead of waiting for them.
+  void abort(CloseReason reason);
+  void close_at_next_write() { flow_.close_at_next_write(); }
+  [[nodiscard]] bool is_finished() const;
   void on_closed() { pops_.on_closed(); }
 
   [[nodiscard]] const ClientState& client() const { return client_; }
@@ -55,6 +58,9 @@ class Connection {
   [[nodiscard]] ReplyQueue& queue() { return queue_; }  // for messages and RDB transfers
   [[nodiscard]] Blocker& blocker() { return blocker_; }
 
+  [[nodiscard]] bool is_abandoned() const { return is_abandoned_; }
+  [[nodiscard]] bool has_written() const { return submitter_.has_written(); }
+  [[nodiscard]] bool has_pending_pop() const { return pops_.is_pending(); }
   // Whether the pending commands wait for a leader for longer than an election takes.
   [[nodiscard]] bool waits_through_outage() const;
   // Returns the line of CLIENT LIST, CLIENT INFO and ACL LOG, with Redis's field names.
@@ -68,6 +74,7 @@ class Connection {
 
  private:
   void deliver(replica::Completion&& completion);
+  void leave_unavailable_node();
   void consume_script_traces(replica::Completion& completion);
 
   // Each component receives the earlier ones that it uses, and exposes none of them.
@@ -86,6 +93,8 @@ class Connection {
   Login login_{parts_, client_, queue_, blocker_, watcher_};
   CommandPipeline pipeline_{parts_,    client_,  queue_, recorder_, submitter_,
                             catch_up_, blocker_, flow_,  login_};
+  bool is_abandoned_ = false;
+  bool is_aborted_ = false;
 };
 
 }  // namespace kvcluster::frontend

@@ -91,6 +91,11 @@ void FlowControl::yield_if_over_time_budget() {
   client_.paused_until = std::max(client_.paused_until, now + kPause);
 }
 
+bool FlowControl::admit_after_absence(const CommandCall& call) {
+  if (counts_as_write(call, parts_.listeners)) client_.close(CloseReason::kLongAbsence);
+  return !client_.is_closing();
+}
+
 bool FlowControl::apply_client_pause(const CommandCall& call) {
   constexpr auto kPollInterval = std::chrono::milliseconds(20);  // for CLIENT UNPAUSE
   const ClientPause pause = *parts_.registry.pause();

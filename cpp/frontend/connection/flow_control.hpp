@@ -19,12 +19,13 @@ enum class Pause : std::uint8_t {
   kBlockingCommand,
   // The connection closes after its last reply. CloseReason lists the causes.
   kClosing,
-  // ClientState::paused_until has not been reached. Four events set that time:
+  // ClientState::paused_until has not been reached. Five events set that time:
   // - A wrong password pauses for 1 s, which slows down guessing.
   // - CLIENT PAUSE delays a command, which is checked again every 20 ms.
   // - Commands without a request have used the event loop for 2 ms. Other clients then get 1 ms.
   // - The requests of closed connections fill the client memory, and evictions cannot free them.
   //   A connection with more than 16 KiB of input and requests is checked again every 10 ms.
+  // - A node that cannot serve delays the close of a new connection (kUnavailableGrace).
   kTimer,
   // The reply to a blocking pop has not been written, so its element may still be returned.
   kUnsentPop,
@@ -69,7 +70,15 @@ class FlowControl {
   [[nodiscard]] bool apply_client_pause(const CommandCall& call);
   void on_timer() { client_.paused_until = Instant{}; }
 
+  // The connection has outlasted a long absence of this node, so any write on it may be outdated.
+  void close_at_next_write() { closes_at_next_write_ = true; }
+  // Returns false if the command has closed the connection, and must not run.
+  [[nodiscard]] bool admit(const CommandCall& call) {
+    return !closes_at_next_write_ || admit_after_absence(call);
+  }
+
  private:
+  [[nodiscard]] bool admit_after_absence(const CommandCall& call);
   [[nodiscard]] std::size_t reply_limit() const;
   [[nodiscard]] bool is_window_full() const;
 
@@ -81,6 +90,7 @@ class FlowControl {
   const PopDelivery& pops_;
   const RequestSubmitter& submitter_;
   const Blocker& blocker_;
+  bool closes_at_next_write_ = false;
 };
 
 }  // namespace kvcluster::frontend

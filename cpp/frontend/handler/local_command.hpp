@@ -93,7 +93,9 @@ struct LocalCommand : kv::Command {
   consteval LocalCommand(BytesView name_in, BytesView syntax_in, std::uint32_t flags_in,
                          BytesView group_in, BytesView summary_in, Handler handler_in,
                          InTransaction in_transaction_in = InTransaction::kForbid)
-      : Command(name_in, syntax_in, flags_in | kNodeLocal, group_in, summary_in),
+      : Command(name_in, syntax_in,
+                flags_in | kNodeLocal | ((flags_in & kNoLoading) != 0 ? 0U : kLoading), group_in,
+                summary_in),
         handler(handler_in),
         in_transaction(in_transaction_in) {}
 

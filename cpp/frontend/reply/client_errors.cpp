@@ -53,6 +53,10 @@ std::optional<std::string> not_serving_error(const NodeView& view) {
   return is_stopping(phase) ? message + "; connect to another node" : message + ": " + view.why();
 }
 
+std::string unavailable_error(const NodeView& view) {
+  return not_serving_error(view).value_or("LOADING no leader: " + view.why());
+}
+
 std::string not_leader_error(const NodeView& view, std::uint16_t hash_slot) {
   const NodeId leader = view.leader();
   if (leader == kNoNode) return isolated_node_error(view, hash_slot);
@@ -81,6 +85,11 @@ kv::Reply completion_reply(const NodeView& view, replica::Completion completion,
         leader.value()));
   }
   return kv::Reply::error(isolated_node_error(view, hash_slot));
+}
+
+bool is_retryable(BytesView error) {
+  return error.starts_with("LOADING ") || error.starts_with("TRYAGAIN ") ||
+         error.starts_with("CLUSTERDOWN ");
 }
 
 kv::Reply as_loading(kv::Reply reply) {

@@ -19,6 +19,9 @@ namespace kvcluster::frontend {
 // Returns a LOADING error, or nullopt if the node is serving.
 [[nodiscard]] std::optional<std::string> not_serving_error(const NodeView& view);
 
+// Returns a LOADING error. Requires: is_unavailable().
+[[nodiscard]] std::string unavailable_error(const NodeView& view);
+
 // Returns a CLUSTERDOWN error that explains why there is no leader.
 [[nodiscard]] std::string no_leader_error(const NodeView& view);
 
@@ -33,6 +36,9 @@ namespace kvcluster::frontend {
 // Converts a completion with any outcome into a reply.
 [[nodiscard]] kv::Reply completion_reply(const NodeView& view, replica::Completion completion,
                                          std::uint16_t hash_slot);
+
+// Returns true for LOADING, TRYAGAIN and CLUSTERDOWN.
+[[nodiscard]] bool is_retryable(BytesView error);
 
 // Rewrites TRYAGAIN and CLUSTERDOWN errors as LOADING. Requires: `reply` is an error.
 [[nodiscard]] kv::Reply as_loading(kv::Reply reply);

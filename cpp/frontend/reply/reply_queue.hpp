@@ -47,6 +47,7 @@ class ReplyQueue {
     bool is_script = false;        // may run Lua
     bool is_silent = false;        // CLIENT REPLY
     bool pauses_input = false;     // the next command depends on this reply
+    bool must_not_fail = false;    // see RequestSubmitter::begin_command()
     std::uint32_t receivers = 0;
     std::size_t request_bytes = 0;
     CommandStatsEntry* stats = nullptr;  // nullptr for an internal request

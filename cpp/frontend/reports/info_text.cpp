@@ -115,7 +115,6 @@ void persistence_section(const Parts& parts, const NodeStatus& status, std::stri
   const bool has_dump = !parts.view.options().dump_file.empty();
   const Index saved =
       std::min(has_dump ? saves.dumped_index : storage.checkpoint_index, status.core.applied);
-  add_field(out, "loading", accepts_commands(status.phase) ? 0 : 1);
   add_field(out, "rdb_changes_since_last_save", status.core.applied.value() - saved.value());
   add_field(out, "rdb_bgsave_in_progress", saves.running_since || saves.pending > 0 ? 1 : 0);
   add_field(out, "rdb_last_save_time", saves.completed_at / 1000);
@@ -281,7 +280,7 @@ constexpr Section kSections[] = {
 
 }  // namespace
 
-std::string info_text(const Parts& parts, std::span<const BytesView> sections) {
+std::string info_text(const Parts& parts, std::span<const BytesView> sections, bool is_loading) {
   const auto requested = [&](BytesView name) {
     return std::ranges::any_of(
         sections, [&](BytesView section) { return kv::equals_ignoring_case(section, name); });
@@ -294,6 +293,7 @@ std::string info_text(const Parts& parts, std::span<const BytesView> sections) {
     if (!all && !(defaults && section.is_default) && !requested(section.name)) continue;
     if (!out.empty()) out += "\r\n";
     out += fmt::format("# {}\r\n", section.title);
+    if (section.name == "persistence") add_field(out, "loading", is_loading ? 1 : 0);
     section.write(parts, status, out);
     write_metrics(section.name, {parts, status}, out);
   }

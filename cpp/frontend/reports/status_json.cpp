@@ -116,7 +116,7 @@ std::chrono::milliseconds lease_left(const NodeView& view, const NodeStatus& sta
 
 std::optional<std::string> not_ready_reason(const NodeView& view) {
   if (auto error = not_serving_error(view)) return error;
-  if (view.leader() == kNoNode) return "no leader: " + view.why();
+  if (!view.service().has_leader()) return "no leader: " + view.why();
   if (view.is_lagging()) return "catching up with the leader";
   return std::nullopt;
 }

@@ -2,7 +2,8 @@
 //
 // The element is returned if the client has hung up, or the reply cannot be written to the socket.
 // Otherwise the pop is confirmed at the connection's next write, at its close, or after
-// PopLedger::kConfirmDelay. The connection runs no command until the reply has been written.
+// PopLedger::kConfirmDelay, unless an outage returns it first (clients/outage_handler.hpp). The
+// connection runs no command until the reply has been written.
 #pragma once
 
 #include <functional>
@@ -33,6 +34,9 @@ class PopDelivery {
   void on_closed();
 
   [[nodiscard]] bool is_sending() const { return step_ == Step::kQueued || step_ == Step::kOutput; }
+  [[nodiscard]] bool is_pending() const {
+    return step_ != Step::kNone && ledger_.is_pending(index_);
+  }
   // Returns true if the write at `index` follows a pop whose element may still be returned.
   [[nodiscard]] bool is_unconfirmed_at(Index index) const;
   [[nodiscard]] bool is_stopping() const { return ledger_.is_stopping(); }

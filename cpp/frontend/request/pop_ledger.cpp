@@ -19,10 +19,20 @@ bool PopLedger::add(Index index) {
 
 void PopLedger::settle(kv::SettledPop pop, Duration delay) {
   const auto found = pops_.find(pop.index);
-  if (found == pops_.end()) return;
+  if (found == pops_.end() || found->second.is_returned) return;
   found->second.is_returned = pop.is_returned;
   found->second.due = view_.now() + delay;
   next_poll_ = std::min(next_poll_, found->second.due);
+}
+
+void PopLedger::return_all() {
+  for (const auto& [index, pop] : pops_) settle({index, /*is_returned=*/true});
+}
+
+bool PopLedger::has_overdue_confirmation() const {
+  return std::ranges::any_of(pops_ | std::views::values, [this](const Pop& pop) {
+    return !pop.is_returned && view_.service().is_overdue(pop.due);
+  });
 }
 
 void PopLedger::confirm_before_last_request(Index index) {
@@ -61,12 +71,7 @@ void PopLedger::adopt_orphans(const kv::StateMachine& state) {
   };
   state.keyspace().pending_pops().scan(view_.options().id, adopted_to_.next(), visit);
   // To restore their order, the pops from before a restart must be returned together.
-  if (!orphans.empty() && !is_caught_up_) {
-    settling_.clear();
-    kv::encode_applied_index(batch_.begin());
-    request_ = commit_request(0, replica::RequestBatch::Mode::kRead);
-    return;
-  }
+  if (!orphans.empty() && !is_caught_up_) return submit_read();
   for (const Index index : orphans) pops_[index] = {.due = {}, .is_returned = true};
   adopted_to_ = end;
   settled_.erase(settled_.begin(), settled_.upper_bound(end));
@@ -77,16 +82,29 @@ void PopLedger::on_settled(Index index) {
   if (index > adopted_to_) settled_.insert(index);
 }
 
+void PopLedger::submit_read() {
+  settling_.clear();
+  read_sent_at_ = view_.now();
+  kv::encode_applied_index(batch_.begin());
+  request_ = commit_request(0, replica::RequestBatch::Mode::kRead);
+}
+
 void PopLedger::submit_settlement(Instant now) {
+  // A read under a lease does not contact the majority, but the next heartbeat does.
+  Instant majority_heard_at = std::min(last_read_at_, view_.service().contact_until());
+  if (mutated(Mutant::kConfirmationWithoutMajority)) majority_heard_at = now;
+  bool needs_read = false;
   settling_.clear();
   for (auto pop = pops_.rbegin(); pop != pops_.rend(); ++pop) {
     if (pop->second.due > now) {
       next_poll_ = std::min(next_poll_, pop->second.due);
+    } else if (!pop->second.is_returned && pop->second.due > majority_heard_at) {
+      needs_read |= pop->second.due > last_read_at_;
     } else if (settling_.size() < kv::kMaxSettledPops) {
       settling_.push_back({pop->first, pop->second.is_returned});
     }
   }
-  if (settling_.empty()) return;
+  if (settling_.empty()) return needs_read ? submit_read() : void();
   kv::encode_settlement(view_.options().id, settling_, batch_.begin());
   request_ = commit_request(0, replica::RequestBatch::Mode::kWrite);
 }
@@ -106,8 +124,12 @@ void PopLedger::complete(const replica::Completion& completion) {
   }
   if (completion.id != request_) return;
   request_.reset();
-  if (result == nullptr) return;
+  if (result == nullptr) {
+    last_read_at_ = Instant::min();
+    return;
+  }
   if (settling_.empty()) {
+    last_read_at_ = read_sent_at_;
     is_caught_up_ = true;
     completed_to_ = Index(static_cast<std::uint64_t>(*result));
   }

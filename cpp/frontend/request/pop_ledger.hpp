@@ -4,6 +4,10 @@
 // pending pop that no connection has reported, as after a restart or an unknown outcome. Its
 // element is returned. A settlement is repeated until it succeeds.
 //
+// A leader without a majority can still append entries, and commits them if it is reelected. The
+// worker may meanwhile have failed to record its job. A timed confirmation therefore waits for a
+// linearizable read, which shows that the leader has heard from a majority since it fell due.
+//
 // Thread-safety: none.
 #pragma once
 
@@ -32,8 +36,12 @@ class PopLedger {
   // Registers the pop at `index`. Returns false if it already counts as an orphan.
   [[nodiscard]] bool add(Index index);
   [[nodiscard]] bool is_pending(Index index) const { return pops_.contains(index) && is_enabled(); }
-  // Settles a registered pop after `delay`.
+  // Settles a registered pop after `delay`, unless it is already being returned.
   void settle(kv::SettledPop pop, Duration delay = {});
+  // Returns the elements of all registered pops.
+  void return_all();
+  // Returns true if an outage has delayed a timed confirmation.
+  [[nodiscard]] bool has_overdue_confirmation() const;
   // Inserts a confirmation before the last request of the batch, as a request of its connection.
   // Requires: is_pending(index).
   void confirm_before_last_request(Index index);
@@ -61,6 +69,7 @@ class PopLedger {
   void adopt_orphans(const kv::StateMachine& state);
   void on_settled(Index index);
   void submit_settlement(Instant now);
+  void submit_read();
   std::uint64_t commit_request(std::uint64_t connection, replica::RequestBatch::Mode mode);
 
   const NodeView& view_;
@@ -73,9 +82,11 @@ class PopLedger {
   // so its state may still list them as pending.
   absl::btree_set<Index> settled_;
   bool is_caught_up_ = false;  // all pops from before a restart have been applied
-  // The request of poll() that is in flight: a settlement, or else the read that catches up.
+  // The request of poll() that is in flight: a settlement, or else a linearizable read.
   std::optional<std::uint64_t> request_;
   std::vector<kv::SettledPop> settling_;
+  Instant read_sent_at_{};
+  Instant last_read_at_ = Instant::min();  // read_sent_at_, if no request has failed since then
   std::uint64_t request_count_ = 0;
   Instant next_poll_{};
   bool is_stopping_ = false;

@@ -1,5 +1,6 @@
 #include "frontend/request/request_submitter.hpp"
 
+#include <algorithm>
 #include <utility>
 
 #include "base/mutant.hpp"
@@ -16,6 +17,12 @@ bool is_visible(const ReplyQueue::PendingReply& waiting) {
 
 }  // namespace
 
+void RequestSubmitter::begin_command(const kv::Command* command) {
+  must_not_fail_ = command != nullptr && command->has(kv::Command::kLoading) &&
+                   client_.is_plain_redis() && !client_.transaction.active();
+  if (mutated(Mutant::kSubscribeGetsLoading)) must_not_fail_ = false;
+}
+
 void RequestSubmitter::send(const kv::Reply& reply) {
   if (const auto* error = std::get_if<kv::ErrorReply>(&reply.value))
     return send_error(error->text, reply.limit);
@@ -24,6 +31,11 @@ void RequestSubmitter::send(const kv::Reply& reply) {
 }
 
 void RequestSubmitter::send_error(BytesView text, LimitKind limit) {
+  if (must_not_fail_ && is_retryable(text)) {
+    client_.close(CloseReason::kNodeUnavailable);
+    client_.paused_until = std::max(client_.paused_until, client_.connected_at + kUnavailableGrace);
+    return;
+  }
   Bytes error(text);
   if (!is_silent()) check_loading(error, /*is_write=*/false);
   recorder_.record_failure(error, limit);
@@ -50,6 +62,7 @@ std::uint64_t RequestSubmitter::reserve(const ReplyQueue::PendingReply& waiting)
 std::uint64_t RequestSubmitter::defer(ReplyQueue::PendingReply waiting) {
   waiting.version = client_.version;
   waiting.is_silent = is_silent();
+  waiting.must_not_fail = must_not_fail_ && waiting.kind != ReplyKind::kCatchUp;
   request_bytes_ += waiting.request_bytes;
   return reserve(waiting);
 }
@@ -68,6 +81,7 @@ std::uint64_t RequestSubmitter::submit(Mode mode, ReplyQueue::PendingReply waiti
       break;
   }
   if (waiting.is_write) ++writes_in_pipeline_;
+  has_written_ |= waiting.is_write;
   waiting.is_linearizable = mode != Mode::kLocalRead;
   waiting.request_bytes += batch_.request_bytes();
   const std::uint64_t id = defer(waiting);

@@ -24,7 +24,7 @@ class RequestSubmitter {
   using Transform = std::function<kv::Reply(kv::Reply)>;
 
   RequestSubmitter(NodeView& view, replica::RequestBatch& batch, Statistics& stats,
-                   PopDelivery& pops, const ClientState& client, ReplyQueue& queue,
+                   PopDelivery& pops, ClientState& client, ReplyQueue& queue,
                    CommandRecorder& recorder)
       : view_(view),
         batch_(batch),
@@ -34,6 +34,10 @@ class RequestSubmitter {
         queue_(queue),
         recorder_(recorder) {}
 
+  // Libraries do not repeat a command that Redis accepts while it loads, such as SUBSCRIBE, but
+  // they do reconnect. Such a command closes the connection instead of failing with a retryable
+  // error.
+  void begin_command(const kv::Command* command);
   // Queues a completed reply after all pending ones.
   void send(const kv::Reply& reply);
   void send_error(BytesView text, LimitKind limit = LimitKind::kNone);
@@ -67,6 +71,7 @@ class RequestSubmitter {
   }
   // The LOADING error of this pipeline. The caller must send it instead of submitting a write.
   [[nodiscard]] const std::optional<std::string>& loading_error() const { return loading_error_; }
+  [[nodiscard]] bool has_written() const { return has_written_; }
   void set_throttled(bool is_throttled) { is_throttled_ = is_throttled; }
   // Whether received commands wait because of FlowControl::is_full().
   [[nodiscard]] bool is_throttled() const { return is_throttled_; }
@@ -94,7 +99,7 @@ class RequestSubmitter {
   Statistics& stats_;
   PopDelivery& pops_;
   const settings::NodeOptions& options_ = view_.options();
-  const ClientState& client_;
+  ClientState& client_;
   ReplyQueue& queue_;
   CommandRecorder& recorder_;
   std::map<std::uint64_t, Transform> transforms_;  // by request id
@@ -104,6 +109,8 @@ class RequestSubmitter {
   std::optional<std::string> loading_error_;
   bool is_throttled_ = false;
   bool awaits_reply_ = false;
+  bool has_written_ = false;
+  bool must_not_fail_ = false;  // the current command
 };
 
 }  // namespace kvcluster::frontend

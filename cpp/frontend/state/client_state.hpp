@@ -2,6 +2,7 @@
 #pragma once
 
 #include <algorithm>
+#include <chrono>
 #include <cstdint>
 #include <memory>
 #include <optional>
@@ -29,6 +30,10 @@ enum class ReplyMode : std::uint8_t { kOn, kOff, kSkipNext, kSkipThis };
 // SLOWLOG and ACL LOG entries outlive the connection, so client-supplied names are truncated.
 inline constexpr std::size_t kMaxLoggedNameBytes = 1024;
 
+// A node that cannot serve keeps a Redis client for this long. The client can then log in and ask
+// for INFO, and does not reconnect in a tight loop.
+inline constexpr Duration kUnavailableGrace = std::chrono::seconds(1);
+
 // Client names must be printable and contain no spaces, which separate the fields of CLIENT INFO.
 [[nodiscard]] inline bool valid_name(BytesView name) {
   return std::ranges::all_of(name, [](char c) { return c > ' ' && c < 0x7F; });
@@ -48,6 +53,8 @@ struct ClientState {
   [[nodiscard]] bool is_closing() const { return close_reason_.has_value(); }
   [[nodiscard]] std::optional<CloseReason> close_reason() const { return close_reason_; }
   [[nodiscard]] bool is_paused() const { return paused_until != Instant{}; }
+  // Returns true if the client takes this node for a single Redis.
+  [[nodiscard]] bool is_plain_redis() const { return !understands_kv_errors && !chooses_node; }
   // Describes a limit that this connection has hit.
   [[nodiscard]] LimitHit hit(LimitKind limit, BytesView detail, BytesView command = {}) const {
     return {limit, detail, address, authenticated ? BytesView(user) : BytesView(), command};
@@ -85,6 +92,7 @@ struct ClientState {
 
   // Set by the first KV.* command. See reply/client_errors.hpp and replica::ClientWait.
   bool understands_kv_errors = false;
+  bool chooses_node = false;  // has sent READONLY or SENTINEL
 
   bool no_evict = false;  // CLIENT NO-EVICT: evicted last under memory pressure
   bool no_touch = false;  // CLIENT NO-TOUCH, which has no effect

@@ -17,6 +17,8 @@ enum class CloseReason : std::uint8_t {
   kPopReturned,
   kRdbTransferEnded,
   kNodeStopping,
+  kNodeUnavailable,
+  kLongAbsence,
 };
 
 [[nodiscard]] constexpr std::string_view describe(CloseReason reason) {
@@ -27,9 +29,11 @@ enum class CloseReason : std::uint8_t {
       "CLIENT KILL selected the client",
       "the client's user lost its access",
       "the outcome of a write is unknown",
-      "a popped element could not be delivered",
+      "a popped element was returned to its key",
       "the RDB transfer has ended",
       "this node is stopping",
+      "this node cannot serve",
+      "the cluster has served without this node",
   };
   return kTexts[std::to_underlying(reason)];
 }

@@ -25,7 +25,7 @@ struct FlagName {
 constexpr FlagName kFlagNames[] = {
     {Command::kWrite, "write"},       {Command::kReadonly, "readonly"},
     {Command::kDenyOom, "denyoom"},   {Command::kAdmin, "admin"},
-    {Command::kNodeLocal, "loading"}, {Command::kNodeLocal, "stale"},
+    {Command::kLoading, "loading"},   {Command::kNodeLocal, "stale"},
     {Command::kFast, "fast"},         {Command::kNoAuth, "no_auth"},
     {Command::kBlocking, "blocking"}, {Command::kMovableKeys, "movablekeys"},
 };

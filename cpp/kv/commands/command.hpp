@@ -83,6 +83,9 @@ struct Command {
     kRemoves = 1U << 20U,     // removes the key, whatever its value
     // A local subcommand that has side effects, and is therefore refused inside a transaction.
     kNoMulti = 1U << 21U,
+    // Redis accepts the command while it loads its data. This is the default for a local command.
+    kLoading = 1U << 22U,
+    kNoLoading = 1U << 23U,
   };
 
   constexpr Command(BytesView name_in, BytesView syntax_in, std::uint32_t flags_in,

@@ -145,6 +145,10 @@ Reply StateMachine::apply(LogPosition position, BytesView payload, bool needs_re
   return reply;
 }
 
+std::optional<WallMillis> StateMachine::first_expiry_of_new_keys(absl::FunctionRef<void()> work) {
+  return impl_->keyspace.first_expiry_of_new_keys(work);
+}
+
 void StateMachine::prefetch_entries(std::span<const BytesView> payloads) const {
   prefetch(impl_->table, impl_->keyspace, payloads, [](BytesView payload) {
     return decode_command_entry(payload).value_or(CommandEntry{}).request;

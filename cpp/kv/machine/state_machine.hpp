@@ -78,6 +78,8 @@ class StateMachine {
   // Unless `needs_reply`, the result may be incomplete, so that a short entry never copies a long
   // stored value that no client receives.
   Reply apply(LogPosition position, BytesView payload, bool needs_reply = true);
+  // Calls `work`, which applies entries. See Keyspace::first_expiry_of_new_keys().
+  [[nodiscard]] std::optional<WallMillis> first_expiry_of_new_keys(absl::FunctionRef<void()> work);
 
   // Prefetches the records that these command entries will access. Affects only performance.
   void prefetch_entries(std::span<const BytesView> payloads) const;

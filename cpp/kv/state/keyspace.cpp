@@ -71,6 +71,20 @@ bool Keyspace::try_read(WallMillis due_by, absl::FunctionRef<void()> read) {
   return !met_due_deadline_;
 }
 
+std::optional<WallMillis> Keyspace::first_expiry_of_new_keys(absl::FunctionRef<void()> write) {
+  new_keys_.emplace();
+  write();
+  std::optional<WallMillis> first;
+  for (const Bytes& position : *new_keys_) {
+    const auto stored = table_.get(Space::kData, position);
+    if (!stored) continue;
+    const WallMillis expiry = decode_record(decode_pair(position, *stored).value).final_expiry();
+    if (expiry != 0) first = std::min(expiry, first.value_or(expiry));
+  }
+  new_keys_.reset();
+  return first;
+}
+
 void Keyspace::report_lookups_since(const Counters& before) const {
   if (base_counters_ == nullptr) return;
   base_counters_->hits += counters_.hits - before.hits;
@@ -144,6 +158,7 @@ void Keyspace::replace_record(const KeyLookup& lookup, const Record& record,
   records_.replace(Space::kData, position.view(), lookup.stored, buffer_);
   recycle(buffer_);
   expiry_.update(position.view(), old_expiry, new_expiry);
+  if (new_keys_ && !lookup.live) new_keys_->emplace_back(position.view());
   if (!lookup.stored) {
     ++databases_.keys[*database];
     anchors_.key_added(lookup.partition, position.view(), record.revision);

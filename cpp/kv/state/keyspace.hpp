@@ -13,6 +13,7 @@
 #include <cstdint>
 #include <memory>
 #include <optional>
+#include <vector>
 
 #include "base/bytes.hpp"
 #include "base/feature_level.hpp"
@@ -125,6 +126,8 @@ class Keyspace {
   // Calls `read`. If it meets a deadline that is due by `due_by`, returns false and does not count
   // its hits and misses.
   [[nodiscard]] bool try_read(WallMillis due_by, absl::FunctionRef<void()> read);
+  // Calls `write`, and returns the earliest expiry time of the keys that it has created, if any.
+  [[nodiscard]] std::optional<WallMillis> first_expiry_of_new_keys(absl::FunctionRef<void()> write);
 
   // Replaces the record in `lookup`. The new value may be a view into the old one. The old record's
   // pages become garbage, unless `record` is a new version of the same collection.
@@ -245,6 +248,7 @@ class Keyspace {
   FeatureLevel level_ = kSupportedLevels.newest;
   WallMillis due_by_ = 0;  // of the last try_read()
   mutable bool met_due_deadline_ = false;
+  std::optional<std::vector<Bytes>> new_keys_;  // table keys; set in first_expiry_of_new_keys()
   mutable Counters counters_;
   Counters* base_counters_ = nullptr;
   std::shared_ptr<KeyUsage> usage_ = std::make_shared<KeyUsage>();

@@ -128,6 +128,11 @@ void Forwarder::set_execution_time(NodeId from, const ExecutionReport& report) {
     it->second.command.origin.execution_time = report.time;
 }
 
+const QueuedWrite* Forwarder::find_sent_to(NodeId peer, std::uint64_t forward_id) const {
+  const auto it = sent_.find(forward_id);
+  return it == sent_.end() || it->second.to.node != peer ? nullptr : &it->second.command;
+}
+
 Origin* Forwarder::find(Term term, std::uint64_t forward_id) {
   const auto it = sent_.find(forward_id);
   return it == sent_.end() || it->second.to.term != term ? nullptr : &it->second.command.origin;

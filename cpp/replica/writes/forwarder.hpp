@@ -81,6 +81,7 @@ class Forwarder {
 
   // Returns the client of a pending write, or nullptr.
   [[nodiscard]] Origin* find(Term term, std::uint64_t forward_id);
+  [[nodiscard]] const QueuedWrite* find_sent_to(NodeId peer, std::uint64_t forward_id) const;
   void set_execution_time(NodeId from, const ExecutionReport& report);
   // Removes and returns the write whose entry was applied, or nullopt if it is no longer pending.
   [[nodiscard]] std::optional<QueuedWrite> take_applied(Term term, std::uint64_t forward_id);

@@ -24,8 +24,9 @@ struct QueuedWrite {
   std::optional<std::uint64_t> max_growth{};  // see kv::max_direct_growth()
   bool needs_dry_run = false;
   bool is_tagged = false;  // a forwarded write that this node can recognize in its log
-  // Set if the write has outlasted its `leader_deadline` or its log entry. It is then dropped if
-  // its client hangs up, because that client may have repeated the write on another node.
+  // Set if the write has outlasted an outage, its `leader_deadline` or its log entry. It is then
+  // dropped if its client hangs up, because that client may have repeated the write on another
+  // node.
   bool is_overdue = false;
   ColdWait cold_wait{};
 

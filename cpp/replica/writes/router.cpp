@@ -6,6 +6,7 @@
 #include <chrono>
 #include <iterator>
 #include <set>
+#include <tuple>
 
 #include "base/check.hpp"
 #include "base/mutant.hpp"
@@ -198,7 +199,17 @@ void Router::refuse_overtaken(const Origin& origin) {
                          "connection may already have been executed");
 }
 
+// A reply that an outage has delayed may grant a lock that has expired. This node then answers from
+// its own log, which shows the TTLs (see Applier).
+bool Router::may_be_outdated(NodeId from, const ForwardReply& reply) const {
+  const QueuedWrite* const write = forwarder_.find_sent_to(from, reply.id);
+  return write != nullptr && write->is_tagged &&
+         context_.now - write->origin.arrived_at > kMaxReplyDelay &&
+         context_.service.may_be_overdue(write->origin.arrived_at, context_.now);
+}
+
 void Router::on_reply(NodeId from, const ForwardReply& reply) {
+  if (reply.outcome == ForwardOutcome::kReplied && may_be_outdated(from, reply)) return;
   if (reply.outcome == ForwardOutcome::kUncertain && forwarder_.mark_in_doubt(from, reply.id))
     return;
   auto request = forwarder_.take_replied(from, reply.id);
@@ -287,6 +298,15 @@ void Router::on_role_changed() {
   former_leader_deadline_ = leader().node == kNoNode ? Instant::max() : context_.now + grace;
 }
 
+void Router::decline(NodeId peer) {
+  const auto decline = [&](const QueuedWrite& write) {
+    if (write.origin.node == peer) context_.outbox.abandon(write.origin, Outcome::kNotLeader);
+    return write.origin.node == peer;
+  };
+  std::ignore = forwarder_.take_waiting_if(decline);
+  std::erase_if(arrived_, decline);
+}
+
 // Rejects the requests of peers, because a forwarded write is valid only in the term it was sent
 // for.
 void Router::on_stepped_down(std::vector<QueuedWrite> unproposed) {
@@ -307,46 +327,53 @@ void Router::on_stepped_down(std::vector<QueuedWrite> unproposed) {
 
 // Long requests extend the wait for a leader that is busy, but not for one that is missing.
 Instant Router::extended_if_led(Instant deadline) const {
-  return context_.core.leader() == kNoNode ? deadline : context_.timeouts.extended(deadline);
+  return context_.service.has_leader() ? context_.timeouts.extended(deadline) : deadline;
 }
 
 bool Router::check_overdue(QueuedWrite& write) const {
-  return write.is_overdue |= extended_if_led(write.leader_deadline) <= context_.now;
+  return write.is_overdue |= context_.service.is_overdue(write.origin.arrived_at) ||
+                             extended_if_led(write.leader_deadline) <= context_.now;
 }
 
 // Drops the overdue writes of clients that have hung up, and their later writes. The sequencer then
 // drops those that have not started, so the writes that are applied form a prefix of the pipeline.
+// The node's own requests (connection 0) are dropped too, so that their senders can reconsider
+// them.
 void Router::drop_abandoned_pipelines() {
-  if (!forwarder_.has_waiting()) return;
+  if (mutated(Mutant::kAbandonedWriteRuns)) return;
+  const auto is_delayed = [this](const QueuedWrite& write) {
+    return context_.service.is_overdue(write.origin.arrived_at);
+  };
+  if (!forwarder_.has_waiting() && std::ranges::none_of(arrived_, is_delayed)) return;
   absl::flat_hash_map<std::uint64_t, bool> has_hung_up;  // the connections with an overdue write
   const auto is_abandoned = [&](const QueuedWrite& write) {
     const auto found = has_hung_up.find(write.origin.connection);
     return write.origin.is_local() && found != has_hung_up.end() && found->second;
   };
-  const auto drop = [&](const QueuedWrite& write) {
+  bool has_dropped = false;
+  const auto drop = [&](const QueuedWrite& write, bool is_overdue) {
+    const std::uint64_t connection = write.origin.connection;
+    if (write.origin.is_local() && is_overdue && !has_hung_up.contains(connection))
+      has_hung_up[connection] = connection == 0 || context_.has_hung_up(connection);
     if (!is_abandoned(write)) return false;
     context_.outbox.abandon(write.origin, Outcome::kNoLeader);
+    has_dropped = true;
     return true;
   };
-  const auto dropped = forwarder_.take_waiting_if([&](QueuedWrite& write) {
-    const std::uint64_t connection = write.origin.connection;
-    if (write.origin.is_local() && check_overdue(write) && !has_hung_up.contains(connection))
-      has_hung_up[connection] = context_.has_hung_up(connection);
-    return drop(write);
-  });
-  if (dropped.empty()) return;
-  std::erase_if(arrived_, drop);
-  forwarder_.mark_sent_overdue(is_abandoned);  // in case the leader declines them
+  std::ignore = forwarder_.take_waiting_if(
+      [&](QueuedWrite& write) { return drop(write, check_overdue(write)); });
+  std::erase_if(arrived_, [&](const QueuedWrite& write) { return drop(write, is_delayed(write)); });
+  if (has_dropped) forwarder_.mark_sent_overdue(is_abandoned);  // in case the leader declines them
 }
 
 void Router::expire_waiting() {
   drop_abandoned_pipelines();
   const Instant now = context_.now;
-  const bool has_leader = context_.core.leader() != kNoNode;
+  const bool has_leader = context_.service.has_leader();
   absl::flat_hash_map<std::uint64_t, ClientWait> waits;
   const auto has_expired = [&](const QueuedWrite& write) {
     const Origin& origin = write.origin;
-    if (now >= context_.timeouts.outage_deadline()) return true;
+    if (now >= context_.service.outage_deadline()) return true;
     if (now < extended_if_led(write.leader_deadline)) return false;
     if (!origin.is_local()) return true;
     if (has_leader && now >= context_.timeouts.extended(origin.retry_deadline)) return true;
@@ -363,7 +390,7 @@ void Router::expire_waiting() {
 Instant Router::next_expiry_of_waiting() const {
   if (!forwarder_.has_waiting()) return Instant::max();
   const Instant first = extended_if_led(forwarder_.next_leader_deadline());
-  return std::min(std::max(first, next_client_check_), context_.timeouts.outage_deadline());
+  return std::min(std::max(first, next_client_check_), context_.service.outage_deadline());
 }
 
 void Router::expire() {

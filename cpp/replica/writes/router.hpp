@@ -5,6 +5,7 @@
 // refused.
 #pragma once
 
+#include <chrono>
 #include <cstddef>
 #include <cstdint>
 #include <utility>
@@ -16,6 +17,9 @@
 #include "replica/writes/queued_write.hpp"
 
 namespace kvcluster::replica {
+
+// A reply that is delayed for at most this time is never withheld because of a TTL.
+inline constexpr Duration kMaxReplyDelay = std::chrono::seconds(1);
 
 class Router {
  public:
@@ -41,6 +45,8 @@ class Router {
   void on_peer_lost(NodeId peer) { handle_lost_replies(forwarder_.take_sent_to(peer)); }
   void on_snapshot_installed() { handle_lost_replies(forwarder_.on_snapshot_installed()); }
   void on_role_changed();
+  // On a leader, returns the queued writes of `peer` to it.
+  void decline(NodeId peer);
   // `unproposed` holds the requests that this node had queued as leader but not yet appended
   // (dry_run_queue.hpp).
   void on_stepped_down(std::vector<QueuedWrite> unproposed);
@@ -73,6 +79,7 @@ class Router {
   void requeue(QueuedWrite request);
   [[nodiscard]] Instant extended_if_led(Instant deadline) const;
   [[nodiscard]] bool check_overdue(QueuedWrite& write) const;
+  [[nodiscard]] bool may_be_outdated(NodeId from, const ForwardReply& reply) const;
   void drop_abandoned_pipelines();
   void expire_waiting();
   [[nodiscard]] Instant next_expiry_of_waiting() const;

@@ -59,5 +59,5 @@ class OldRelease:
         return cache
 
 
-LAST_RELEASE = OldRelease("0.4.0", "c851de02c4fb62af1f4306cf4e86dda4a077735f", level=2)
-EARLIER_RELEASE = OldRelease("0.3.0", "b3875124d30304f62a7fec64a072427cd635d6b8", level=1)
+LAST_RELEASE = OldRelease("0.5.0", "669391222f5e51fbd947adc33370c8558e5cf682", level=3)
+EARLIER_RELEASE = OldRelease("0.4.0", "c851de02c4fb62af1f4306cf4e86dda4a077735f", level=2)

@@ -34,6 +34,12 @@ class FakeNodeView : public NodeView, public kv::ProgressReporter {
   [[nodiscard]] bool is_leader() const override {
     return node_status.core.leader == node_status.id;
   }
+  [[nodiscard]] const replica::ServiceState& service() const override {
+    service_state.limits = {node_options.election_wait(), node_options.effective_leader_wait()};
+    service_state.set_has_leader(time, leader() != kNoNode);
+    if (service_state.has_leader() && has_contact) service_state.on_contact(time);
+    return service_state;
+  }
   [[nodiscard]] NodeId leader() const override { return node_status.core.leader; }
   [[nodiscard]] std::string leader_client_address() const override {
     for (const MemberStatus& member : node_status.members) {
@@ -106,6 +112,7 @@ class FakeNodeView : public NodeView, public kv::ProgressReporter {
   void set_leader(std::uint64_t id) {
     node_status.core.leader = NodeId(id);
     node_status.core.role = id == 1 ? raft::Role::kLeader : raft::Role::kFollower;
+    service_state.set_has_leader(time, id != 0);
   }
 
   settings::NodeOptions node_options;
@@ -123,6 +130,8 @@ class FakeNodeView : public NodeView, public kv::ProgressReporter {
   const kv::StateMachine* machine = nullptr;
   const replica::ChangeRing* ring = nullptr;
   replica::DurableIndices durable;
+  mutable replica::ServiceState service_state;
+  bool has_contact = true;  // with the leader, or as the leader with a majority
   bool lagging = false;
   bool joining = false;
   Status join_result;

@@ -24,10 +24,10 @@ constexpr CommandFamily kPublishCommands = {
       .write_path = direct,
       .args = {2, 2, KeyPositions::kNone},
       .allowed_flags = flag::kSharded},
-     {{"publish", "channel message", kFast, "pubsub",
+     {{"publish", "channel message", kFast | kLoading, "pubsub",
        "Sends a message to subscribers on all nodes. Returns the number of receivers."},
-      {"spublish", "channel message", kFast, "pubsub", "Like PUBLISH, but for a shard channel.",
-       parse_verbatim, flag::kSharded}}},
+      {"spublish", "channel message", kFast | kLoading, "pubsub",
+       "Like PUBLISH, but for a shard channel.", parse_verbatim, flag::kSharded}}},
 };
 
 }  // namespace kvcluster::kv

@@ -1,0 +1,128 @@
+#include "frontend/clients/outage_handler.hpp"
+
+#include <fmt/format.h>
+
+#include <chrono>
+#include <vector>
+
+#include "base/mutant.hpp"
+
+namespace kvcluster::frontend {
+namespace {
+
+constexpr Duration kClosingInterval = std::chrono::milliseconds(100);
+
+}  // namespace
+
+void OutageHandler::for_each_client(absl::FunctionRef<void(ConnectedClient&)> action) {
+  std::vector<std::uint64_t> ids;
+  for (const auto& [id, state] : parts_.registry.all()) ids.push_back(id);
+  for (const std::uint64_t id : ids) {
+    ConnectedClient* const client = host_.find(id);
+    if (client == nullptr) continue;
+    action(*client);
+    if (!client->connection.client().is_closing()) continue;
+    client->socket->schedule_flush();
+    host_.after_progress(*client);
+  }
+}
+
+void OutageHandler::poll(Instant now) {
+  check_for_recovery();
+  if (view_.service().is_isolated(now)) subscribers_.close_listeners();
+  // A stopping node disconnects its clients by itself, and first confirms their pops.
+  if (!is_unavailable(view_) || is_stopping(view_.phase())) return next_closing_.reset();
+  if (!next_closing_) {
+    next_closing_ = now + kUnavailableGrace;
+    return_pops();
+  }
+  if (now < *next_closing_) return;
+  next_closing_ = now + kClosingInterval;
+  close_redis_clients(now);
+}
+
+void OutageHandler::close_redis_clients(Instant now) {
+  if (mutated(Mutant::kClientsStay)) return;
+  bool has_closed = false;
+  for_each_client([&](ConnectedClient& client) {
+    const ClientState& state = client.connection.client();
+    if (!state.is_plain_redis() || now < state.connected_at + kUnavailableGrace) return;
+    client.connection.abort(CloseReason::kNodeUnavailable);
+    has_closed = true;
+  });
+  if (!has_closed) return;
+  log_.outage(now, "clients_closed",
+              "this node cannot serve, and is closing the connections of Redis clients so that "
+              "they try another node: " +
+                  view_.why());
+}
+
+void OutageHandler::check_for_recovery() {
+  const replica::ServiceState& service = view_.service();
+  if (service.long_absence_ended_at() > handled_absence_) {
+    handled_absence_ = service.long_absence_ended_at();
+    act_as_restarted();
+  }
+  if (service.outage_ended_at() <= handled_outage_) return;
+  handled_outage_ = service.outage_ended_at();
+  if (mutated(Mutant::kUnreadInputRuns)) return;
+  // The replica drops the writes that have been parsed.
+  for_each_client([&](ConnectedClient& client) {
+    if (service.is_overdue(client.connection.client().last_used) && client.socket->has_hung_up())
+      client.connection.close(CloseReason::kHangUp);
+  });
+}
+
+// The fault may also have hidden a hang-up, or may still delay a write in the client's kernel.
+void OutageHandler::act_as_restarted() {
+  return_pops();
+  bool has_closed = false;
+  for_each_client([&](ConnectedClient& client) {
+    const ClientState& state = client.connection.client();
+    const bool is_listener = state.tracking_enabled || parts_.listeners.contains(state);
+    if (is_listener && !client.connection.has_written())
+      return client.connection.close_at_next_write();
+    client.connection.abort(CloseReason::kLongAbsence);
+    has_closed = true;
+  });
+  if (!has_closed) return;
+  const std::chrono::duration<double> absence = view_.service().long_absence();
+  log_.outage(
+      view_.now(), "node_was_away",
+      fmt::format("the cluster has served without this node for at least {:.1f} s. The node "
+                  "has closed its client connections, because their writes may be outdated",
+                  absence.count()));
+}
+
+void OutageHandler::on_accepted(ConnectedClient& client) {
+  const replica::ServiceState& service = view_.service();
+  if (service.outage_ended_at() == Instant::min()) return;
+  const Instant opened_at = view_.now() - client.socket->age();
+  bool is_abandoned = service.is_overdue(opened_at) && client.socket->has_hung_up();
+  if (mutated(Mutant::kUnreadInputRuns)) is_abandoned = false;
+  if (!is_abandoned && opened_at > service.long_absence_ended_at()) return;
+  client.connection.abort(is_abandoned ? CloseReason::kHangUp : CloseReason::kLongAbsence);
+  client.socket->close_after_flush();
+}
+
+void OutageHandler::on_request_failed(replica::Completion::Outcome outcome,
+                                      replica::ClientWait wait) {
+  if (wait == replica::ClientWait::kHungUp && outcome == replica::Completion::Outcome::kNoLeader) {
+    log_.outage(view_.now(), "write_dropped",
+                "dropped the pending commands of a client whose connection ended during an outage, "
+                "because they could overtake its later writes");
+  }
+  // The request may have been a worker's attempt to record its job, which the worker then drops.
+  if (wait == replica::ClientWait::kOutage && parts_.pops.has_overdue_confirmation()) return_pops();
+}
+
+void OutageHandler::return_pops() {
+  if (mutated(Mutant::kOutageConfirmsPop)) return;
+  if (parts_.pops.size() == 0) return;
+  parts_.pops.return_all();
+  for_each_client([](ConnectedClient& client) {
+    if (client.connection.has_pending_pop()) client.connection.abandon(CloseReason::kPopReturned);
+  });
+}
+
+}  // namespace kvcluster::frontend

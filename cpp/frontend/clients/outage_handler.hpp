@@ -1,0 +1,54 @@
+// Makes an outage look like one of the two failures of a single Redis, which are a pause and a
+// restart. It acts on the node's replica::ServiceState:
+//
+//   state                     action
+//   an outage has ended       ignores the remaining input of the clients that have hung up
+//   a long absence has ended  closes the old connections, and returns the unconfirmed pops
+//   the node is isolated      closes the subscribers and watchers
+//   the node cannot serve     closes the Redis clients, and returns the unconfirmed pops
+//
+// Thread-safety: none.
+#pragma once
+
+#include <absl/functional/function_ref.h>
+
+#include <optional>
+
+#include "frontend/clients/client_log.hpp"
+#include "frontend/clients/connected_client.hpp"
+#include "frontend/clients/subscribers.hpp"
+
+namespace kvcluster::frontend {
+
+class OutageHandler {
+ public:
+  // The arguments must outlive this object.
+  OutageHandler(ClientHost& host, Parts& parts, Subscribers& subscribers, ClientLog& log)
+      : host_(host), parts_(parts), subscribers_(subscribers), log_(log) {}
+
+  // Called before each Node::iterate(), which runs at least four times a second.
+  void poll(Instant now);
+  // Handles an outage that has just ended. Must precede the parsing of any input.
+  void check_for_recovery();
+  // The connection may have waited in the kernel's queue during an outage.
+  void on_accepted(ConnectedClient& client);
+  // A request has timed out or found no leader. `wait` describes its client.
+  void on_request_failed(replica::Completion::Outcome outcome, replica::ClientWait wait);
+
+ private:
+  void for_each_client(absl::FunctionRef<void(ConnectedClient&)> action);
+  void act_as_restarted();
+  void return_pops();
+  void close_redis_clients(Instant now);
+
+  ClientHost& host_;
+  Parts& parts_;
+  const NodeView& view_ = parts_.view;
+  Subscribers& subscribers_;
+  ClientLog& log_;
+  Instant handled_outage_ = Instant::min();
+  Instant handled_absence_ = Instant::min();
+  std::optional<Instant> next_closing_;  // set while the node cannot serve
+};
+
+}  // namespace kvcluster::frontend

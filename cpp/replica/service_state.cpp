@@ -1,0 +1,43 @@
+#include "replica/service_state.hpp"
+
+#include <utility>
+
+namespace kvcluster::replica {
+
+void ServiceState::set_has_leader(Instant now, bool has_leader) {
+  if (has_leader == this->has_leader()) return;
+  leader_lost_at_ = has_leader ? Instant::max() : now;
+  contact_until_ = std::min(contact_until_, now);
+}
+
+void ServiceState::on_resumed(Instant now, Duration stall) {
+  for (Instant* const since : {&contact_until_, &checked_contact_, &checked_at_})
+    exclude_stall(*since, now, stall);
+}
+
+void ServiceState::on_reported_outage(Instant now) {
+  has_reported_outage_ = true;
+  overdue_until_ = outage_ended_at_ = now;
+}
+
+void ServiceState::on_long_absence(Instant now, Duration absence) {
+  on_reported_outage(now);
+  long_absence_ended_at_ = now;
+  long_absence_ = absence;
+}
+
+void ServiceState::check(Instant now) {
+  const Instant recent = now - limits.max_silence;
+  if (std::exchange(checked_contact_, contact_until_) < recent) {
+    overdue_until_ = std::max(overdue_until_, recent);
+    if (contact_until_ >= recent) outage_ended_at_ = now;
+  }
+  // If the event loop has stopped, even a request that has just been read may be old. A report does
+  // not say why the node was silent, so it has the same effect.
+  const bool was_stopped =
+      std::exchange(checked_at_, now) < recent && contact_until_ != Instant::max();
+  if (std::exchange(has_reported_outage_, false) || was_stopped)
+    overdue_until_ = outage_ended_at_ = now;
+}
+
+}  // namespace kvcluster::replica
