@@ -19,7 +19,15 @@ from tests.campaigns.harness.jobs.ledger import Tally, total_lost
 from tests.campaigns.harness.jobs.libraries import RQ_ONE_QUEUE
 from tests.campaigns.harness.servers import redis_command
 from tests.campaigns.job_queues.chart import Results, plot_jobs
-from tests.campaigns.job_queues.trial import SCENARIOS, STORES, Trial, Workload, run_trial
+from tests.campaigns.job_queues.trial import (
+    BALANCER_SCENARIOS,
+    RESTART,
+    SCENARIOS,
+    STORES,
+    Trial,
+    Workload,
+    run_trial,
+)
 
 
 def main(
@@ -54,7 +62,13 @@ def main(
     parallel: Annotated[
         int, typer.Option(callback=in_range(1), help="Number of concurrent runs.")
     ] = 5,
-    redis: Annotated[bool, typer.Option(help="Also test Redis with Sentinel.")] = True,
+    redis: Annotated[bool, typer.Option(help="Also test Redis.")] = True,
+    balancer: Annotated[
+        bool,
+        typer.Option(
+            help="Keep the workers on one node with HAProxy, and compare with a restart of Redis."
+        ),
+    ] = False,
     output: Annotated[
         Path | None,
         typer.Option(
@@ -70,8 +84,11 @@ def main(
     folder = output or Path("build", time.strftime("jobs-%Y%m%d-%H%M%S"))
     if redis:
         redis_command()  # Fail before the first trial starts.
-    stores = [store for store in STORES if redis or store != "redis"]
-    trials = [Trial(*values) for values in product(range(1, runs + 1), stores, SCENARIOS)]
+    cases = list(product(STORES, SCENARIOS))
+    if balancer:
+        cases = [("redis", RESTART), *product(["kvcluster"], BALANCER_SCENARIOS)]
+    cases = [(store, scenario) for store, scenario in cases if redis or store != "redis"]
+    trials = [Trial(run, *case) for run, case in product(range(1, runs + 1), cases)]
     workload = Workload(rate, faults, fault_seconds, idle_timeout, sentinel_timeout)
 
     def run(trial: Trial) -> dict[str, Tally]:
@@ -84,17 +101,19 @@ def main(
         results = dict(zip(trials, pool.map(run, trials), strict=True))
     by_name = {trial.name: tallies for trial, tallies in results.items()}
     (folder / "results.json").write_text(json.dumps(by_name, default=asdict, indent=2))
-    plot_jobs(results, workload, folder / "jobs.svg")
+    if not balancer:
+        plot_jobs(results, workload, folder / "jobs.svg")
     _print_summary(results)
 
 
 def _print_summary(results: Results) -> None:
     rows = [
-        (trial.name, library, tally.acknowledged, len(tally.never_ran), tally.ran_again)
+        (trial.name, name, row.acknowledged, len(row.never_ran), row.ran_again, row.worker_exits)
         for trial, tallies in results.items()
-        for library, tally in tallies.items()
+        for name, row in tallies.items()
     ]
-    for line in table(("run", "library", "acknowledged", "lost", "duplicated"), sorted(rows)):
+    headings = "run", "library", "acknowledged", "lost", "duplicated", "worker exits"
+    for line in table(headings, sorted(rows)):
         typer.echo(line)
     lost = sum(
         len(tally.never_ran)

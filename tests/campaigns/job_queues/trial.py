@@ -1,4 +1,4 @@
-"""Runs the job queues on one store while its primary fails repeatedly."""
+"""Runs the job queues on one store while its nodes fail repeatedly."""
 
 from __future__ import annotations
 
@@ -8,16 +8,19 @@ import time
 from collections.abc import Sequence
 from contextlib import ExitStack
 from dataclasses import asdict, dataclass
+from functools import partial
 from pathlib import Path
 
 from tests.campaigns.harness import HarnessError
 from tests.campaigns.harness.commands import UNSHARE, python
 from tests.campaigns.harness.jobs import libraries
 from tests.campaigns.harness.jobs.applications import RECONNECT_SECONDS, Applications
+from tests.campaigns.harness.jobs.balancer import Balancer
 from tests.campaigns.harness.jobs.ledger import Tally
 from tests.campaigns.harness.jobs.stores import (
     ClusterStore,
     RedisStore,
+    SingleRedisStore,
     Store,
     process_in,
     wait_for,
@@ -26,6 +29,16 @@ from tests.campaigns.harness.jobs.stores import (
 # Display names, keyed by the names used in directories and in results.json.
 STORES = {"redis": "Redis with Sentinel", "kvcluster": "kvcluster"}
 SCENARIOS = {"kill": "Primary killed", "partition": "Primary partitioned"}
+# Scenarios in which the workers connect through a balancer. Each has its fault, whether the
+# workers' node is the leader, and whether the fault hits that node or else the leader.
+BALANCER_SCENARIOS = {
+    "kill-own-leader": (Store.kill, True, True),
+    "partition-own-leader": (Store.partition, True, True),
+    "partition-own-follower": (Store.partition, False, True),
+    "partition-other-leader": (Store.partition, False, False),
+}
+# The scenario to compare them with. The workers use a balancer in front of one Redis server.
+RESTART = "restart"
 
 
 @dataclass(frozen=True, slots=True)
@@ -76,20 +89,46 @@ def _fail_primary(store: Store, applications: Applications, scenario: str, min_s
     applications.run_until(store.healthy_primary, f"node {primary} to rejoin")
 
 
+def _fail_behind_balancer(
+    store: Store, applications: Applications, balancer: Balancer, scenario: str, seconds: float
+) -> None:
+    node = balancer.current_node()
+    fault = Store.kill
+    if isinstance(store, ClusterStore):
+        fault, on_leader, hits_workers = BALANCER_SCENARIOS[scenario]
+        leader = node if on_leader else node % len(store.hosts) + 1
+        store.make_primary(leader)
+        node = node if hits_workers else leader
+    applications.run_for(RECONNECT_SECONDS)
+    print(f"{scenario} node {node}")
+    fault(store, node)
+    applications.run_for(seconds)
+    store.recover()
+    applications.run_until(store.healthy_primary, f"node {node} to rejoin")
+
+
 def _main(arguments: Sequence[str]) -> None:
     """Entry point of the child process that `run_trial` starts."""
     trial, workload = Trial(**json.loads(arguments[0])), Workload(**json.loads(arguments[1]))
     with ExitStack() as stack:
         store: Store
-        if trial.store == "redis":
+        if trial.scenario == RESTART:
+            store = SingleRedisStore(stack, Path.cwd())
+        elif trial.store == "redis":
             store = RedisStore(stack, Path.cwd(), down_after_s=workload.sentinel_timeout_s)
         else:
             store = ClusterStore(stack, Path.cwd(), flags=())
         wait_for(store.healthy_primary, "the store to start")
-        applications = Applications(stack, store, libraries.LIBRARIES)
+        if trial.scenario in SCENARIOS:
+            applications = Applications(stack, store, libraries.LIBRARIES)
+            fail = partial(_fail_primary, store, applications)
+        else:
+            balancer = Balancer(stack, store)
+            applications = Applications(stack, store, libraries.LIBRARIES, [Balancer.HOST])
+            fail = partial(_fail_behind_balancer, store, applications, balancer)
         with applications.producing(workload.jobs_per_second):
             for _ in range(workload.faults):
-                _fail_primary(store, applications, trial.scenario, workload.min_fault_s)
+                fail(trial.scenario, workload.min_fault_s)
         tallies = applications.drain(workload.idle_timeout_s)
     Path("tallies.json").write_text(json.dumps(tallies, default=asdict))
 

@@ -5,6 +5,7 @@ import re
 import subprocess
 import sys
 from pathlib import Path
+from typing import Any
 
 import pytest
 
@@ -12,7 +13,7 @@ from tests.campaigns.harness.commands import UNSHARE
 from tests.campaigns.harness.jobs.ledger import Tally, record, tally
 from tests.campaigns.harness.jobs.libraries import BACKLOG, LIBRARIES, RQ_ONE_QUEUE
 from tests.campaigns.job_queues.chart import plot_jobs
-from tests.campaigns.job_queues.trial import SCENARIOS, Trial, Workload
+from tests.campaigns.job_queues.trial import BALANCER_SCENARIOS, SCENARIOS, Trial, Workload
 from tests.py.support.repository import ROOT
 
 
@@ -25,9 +26,10 @@ def test_duplicate_does_not_hide_lost_job(tmp_path: Path, monkeypatch: pytest.Mo
 
 @pytest.mark.full
 @pytest.mark.timeout(1800)
-def test_both_stores_run_both_scenarios(tmp_path: Path) -> None:
+@pytest.mark.parametrize("balancer", [False, True])
+def test_both_stores_run_their_scenarios(tmp_path: Path, *, balancer: bool) -> None:
     options = ["--runs=1", "--faults=1", "--rate=2", "--fault-seconds=3", "--sentinel-timeout=2"]
-    options += ["--idle-timeout=20", f"--output={tmp_path}"]
+    options += ["--idle-timeout=20", f"--output={tmp_path}", *["--balancer"] * balancer]
     command = [sys.executable, "-m", "tests.campaigns.job_queues", *options]
     process = subprocess.run(command, cwd=ROOT, capture_output=True, text=True)
     if subprocess.run([*UNSHARE, "true"], capture_output=True).returncode != 0:
@@ -37,9 +39,26 @@ def test_both_stores_run_both_scenarios(tmp_path: Path) -> None:
         return
     assert process.returncode == 0, process.stdout + process.stderr
     results = json.loads((tmp_path / "results.json").read_text())
+    if balancer:
+        _check_balancer_run(results, tmp_path)
+    else:
+        _check_sentinel_run(results, tmp_path)
+
+
+def _check_balancer_run(results: dict[str, Any], folder: Path) -> None:
+    assert len(results) == len(BALANCER_SCENARIOS) + 1
+    for tallies in results.values():
+        assert tallies.keys() == LIBRARIES.keys()
+        assert all(each["acknowledged"] > 2 for each in tallies.values())
+    # Shows that the fault hit the node to which the balancer sent the workers.
+    for name in "redis-restart-1", "kvcluster-kill-own-leader-1":
+        assert "Connection to broker lost" in (folder / name / "Celery/log.txt").read_text()
+
+
+def _check_sentinel_run(results: dict[str, Any], folder: Path) -> None:
     assert len(results) == 4
     for name, tallies in results.items():
-        assert (tmp_path / name / "log.txt").read_text().count("failover within") == 1
+        assert (folder / name / "log.txt").read_text().count("failover within") == 1
         assert tallies.keys() == LIBRARIES.keys()
         assert all(each["acknowledged"] > 2 for each in tallies.values())
     for scenario in SCENARIOS:
@@ -47,7 +66,7 @@ def test_both_stores_run_both_scenarios(tmp_path: Path) -> None:
         assert {name for name, each in tallies.items() if each["never_ran"]} <= {RQ_ONE_QUEUE}
     # Shows that clients reached the partitioned primary, and that lost writes are detected.
     assert results["redis-partition-1"][BACKLOG]["never_ran"]
-    assert "Redis with Sentinel" in (tmp_path / "jobs.svg").read_text()
+    assert "Redis with Sentinel" in (folder / "jobs.svg").read_text()
 
 
 def test_chart_sums_libraries_and_separates_other_queues(tmp_path: Path) -> None:

@@ -5,8 +5,9 @@ from __future__ import annotations
 import itertools
 import threading
 import time
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import ExitStack, closing, contextmanager
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from typing import TypeVar
@@ -31,10 +32,20 @@ class _Application:
         self._library = library
         self._job_ids = itertools.count(1)
         self._acknowledged: set[int] = set()
+        self._worker_exits = 0
+
+    def ensure_worker_runs(self) -> None:
+        if self.worker.pid is not None:
+            return
+        if (code := self.worker.exit_code) is not None:
+            print(f"the worker of {self.worker.cwd.name} exited with code {code}")
+            self._worker_exits += 1
+        self.worker.ensure_running()
 
     def tally(self) -> Tally:
         # The producer thread may add to the set.
-        return tally(self.worker.cwd, self._acknowledged.copy())
+        jobs = tally(self.worker.cwd, self._acknowledged.copy())
+        return replace(jobs, worker_exits=self._worker_exits)
 
     def produce(self, jobs_per_second: float, stop: threading.Event) -> None:
         """Enqueues jobs until `stop` is set. Does not catch up after an outage."""
@@ -48,7 +59,7 @@ class _Application:
         job = self._enqueue()
 
         def has_run() -> bool:
-            self.worker.ensure_running()
+            self.ensure_worker_runs()
             return job not in self.tally().never_ran
 
         wait_for(has_run, f"the worker that logs to {self.worker.log}")
@@ -71,13 +82,18 @@ class _Application:
 
 
 class Applications:
-    """One application for each library in `names`. `stack` owns the workers."""
+    """One application for each library in `names`. `stack` owns the workers.
 
-    def __init__(self, stack: ExitStack, store: Store, names: Iterable[str]) -> None:
+    The workers connect to `worker_hosts` if it is given, and otherwise to the store's nodes.
+    """
+
+    def __init__(
+        self, stack: ExitStack, store: Store, names: Iterable[str], worker_hosts: Sequence[str] = ()
+    ) -> None:
         self._all: dict[str, _Application] = {}
         hosts = list(store.hosts.values())
         for name in names:
-            argv = *python(), "-m", libraries.__name__, name, *hosts
+            argv = *python(), "-m", libraries.__name__, name, *(worker_hosts or hosts)
             worker = stack.enter_context(closing(process_in(Path.cwd() / name, *argv)))
             self._all[name] = _Application(libraries.LIBRARIES[name](hosts), worker)
         self._live = [each for name, each in self._all.items() if name != libraries.BACKLOG]
@@ -125,4 +141,4 @@ class Applications:
 
     def _restart_exited_workers(self) -> None:
         for application in self._live:
-            application.worker.ensure_running()
+            application.ensure_worker_runs()

@@ -23,6 +23,7 @@ class Tally:
     acknowledged: int
     never_ran: list[int]
     ran_again: int
+    worker_exits: int = 0
 
 
 def tally(folder: Path, acknowledged: Set[int]) -> Tally:

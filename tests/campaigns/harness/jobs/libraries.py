@@ -1,6 +1,9 @@
-"""Adapters for the job queue libraries. All find the primary through the Sentinel protocol.
+"""Adapters for the job queue libraries.
 
-`python -m tests.campaigns.harness.jobs.libraries LIBRARY SENTINEL_HOST...` runs a worker.
+Given several hosts, a library finds the primary through the Sentinel protocol. Given one host, it
+connects to that host directly.
+
+`python -m tests.campaigns.harness.jobs.libraries LIBRARY HOST...` runs a worker.
 """
 
 from __future__ import annotations
@@ -68,36 +71,38 @@ class _AsyncRediscoveringConnection(redis.asyncio.SentinelManagedConnection):
         await untyped.send_packed_command(command, check_health)
 
 
+def _direct_url(hosts: Sequence[str]) -> str | None:
+    """Returns the URL of the only host, or None if the hosts are sentinels."""
+    return f"redis://:{PASSWORD}@{hosts[0]}:{SENTINEL_PORT}" if len(hosts) == 1 else None
+
+
 def _sync_client(hosts: Sequence[str]) -> Any:
-    return _client(redis, hosts, connection_class=_RediscoveringConnection)
+    return _client(redis, hosts, _RediscoveringConnection)
 
 
 def _async_client(hosts: Sequence[str]) -> Any:
-    return _client(
-        redis.asyncio, hosts, connection_class=_AsyncRediscoveringConnection, decode_responses=True
-    )
+    return _client(redis.asyncio, hosts, _AsyncRediscoveringConnection, decode_responses=True)
 
 
-def _client(package: Any, hosts: Sequence[str], **options: Any) -> Any:
+def _client(package: Any, hosts: Sequence[str], sentinel_connection: type, **options: Any) -> Any:
     """Returns a client that retries during a failover. `package` is `redis` or `redis.asyncio`."""
     backoff = ConstantBackoff(_RETRY_SECONDS)
+    options |= {"retry": package.retry.Retry(backoff, _RETRIES), "socket_timeout": None}
+    if url := _direct_url(hosts):
+        return package.Redis.from_url(url, **options)
     sentinel = package.Sentinel(
         [(host, SENTINEL_PORT) for host in hosts],
         sentinel_kwargs={"password": PASSWORD, "retry": package.retry.Retry(backoff, 0)},
     )
     return sentinel.master_for(
-        SERVICE,
-        password=PASSWORD,
-        retry=package.retry.Retry(backoff, _RETRIES),
-        socket_timeout=None,
-        **options,
+        SERVICE, password=PASSWORD, connection_class=sentinel_connection, **options
     )
 
 
 class Celery:
     def __init__(self, hosts: Sequence[str]) -> None:
         urls = (f"sentinel://:{PASSWORD}@{host}:{SENTINEL_PORT}" for host in hosts)
-        self._app = celery.Celery(broker=";".join(urls))
+        self._app = celery.Celery(broker=_direct_url(hosts) or ";".join(urls))
         self._app.conf.update(
             task_acks_late=True,
             broker_channel_error_retry=True,
@@ -151,6 +156,8 @@ class Sidekiq:
     def __init__(self, hosts: Sequence[str]) -> None:
         sentinels = [{"host": host, "port": SENTINEL_PORT, "password": PASSWORD} for host in hosts]
         options = {"url": f"redis://{SERVICE}", "password": PASSWORD, "sentinels": sentinels}
+        if url := _direct_url(hosts):
+            options = {"url": url}
         self._environment = os.environ | {"REDIS_OPTIONS": json.dumps(options)}
         self._producer: Any = None
 
@@ -175,16 +182,20 @@ class Taskiq:
 
     def __init__(self, hosts: Sequence[str]) -> None:
         self._loop = asyncio.new_event_loop()
-        self._broker = taskiq_redis.ListQueueSentinelBroker(
-            [(host, SENTINEL_PORT) for host in hosts],
-            SERVICE,
-            sentinel_kwargs={
-                "password": PASSWORD,
-                "retry": redis.asyncio.retry.Retry(ConstantBackoff(0), 0),
-            },
-            password=PASSWORD,
-            socket_timeout=None,
-        )
+        self._broker: taskiq.AsyncBroker
+        if url := _direct_url(hosts):
+            self._broker = taskiq_redis.ListQueueBroker(url, socket_timeout=None)
+        else:
+            self._broker = taskiq_redis.ListQueueSentinelBroker(
+                [(host, SENTINEL_PORT) for host in hosts],
+                SERVICE,
+                sentinel_kwargs={
+                    "password": PASSWORD,
+                    "retry": redis.asyncio.retry.Retry(ConstantBackoff(0), 0),
+                },
+                password=PASSWORD,
+                socket_timeout=None,
+            )
 
         # taskiq renames the function that it registers, so it cannot share `record`.
         def run(job: int) -> None:

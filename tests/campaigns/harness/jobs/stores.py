@@ -1,4 +1,4 @@
-"""The stores under test. Each has three nodes, and each node has its own network namespace."""
+"""The stores under test. Each node has its own network namespace."""
 
 from __future__ import annotations
 
@@ -46,7 +46,7 @@ def process_in(folder: Path, *command: object) -> Process:
 
 
 class Store(ABC):
-    """Fault injection and primary discovery, shared by both stores. `stack` owns the nodes."""
+    """Fault injection and primary discovery, shared by all stores. `stack` owns the nodes."""
 
     def __init__(self, stack: ExitStack, folder: Path) -> None:
         self._stack = stack
@@ -154,6 +154,17 @@ class ClusterStore(Store):
         """Returns the node's unparsed reply, or None if the command fails."""
         return self._query(node, SENTINEL_PORT, *command)
 
+    def make_primary(self, node: int) -> None:
+        """Transfers the leadership, and waits until all nodes know the new leader."""
+
+        def transfer() -> bool:
+            primary = self.healthy_primary()
+            if primary is not None and primary != node:
+                self.query(primary, "KV.TRANSFER", str(node))
+            return primary == node
+
+        wait_for(transfer, f"node {node} to lead")
+
     def _is_ready(self, node: int) -> bool:
         return self.query(node, "EXISTS", "probe") is not None
 
@@ -197,6 +208,24 @@ class RedisStore(Store):
             case ["master", _, [_, _]] | ["slave", _, _, "connected", _]:
                 return True
         return False
+
+
+class SingleRedisStore(Store):
+    """One Redis server that syncs every write. It shows what a restart does to a library."""
+
+    def __init__(self, stack: ExitStack, folder: Path) -> None:
+        super().__init__(stack, folder)
+        self.hosts = {1: self.hosts[1]}
+        config = (
+            f"port {SENTINEL_PORT}\nrequirepass {PASSWORD}\nappendonly yes\nappendfsync always\n"
+        )
+        self._start(1, "node", [*redis_command(), "redis.conf"], {"redis.conf": config})
+
+    def healthy_primary(self) -> int | None:
+        return 1 if self._is_ready(1) else None
+
+    def _is_ready(self, node: int) -> bool:
+        return self._query(node, SENTINEL_PORT, "PING") is not None
 
 
 def _peers(node: int) -> list[int]:
