@@ -6,7 +6,6 @@
 #include <chrono>
 #include <cstdint>
 #include <iterator>
-#include <numeric>
 #include <utility>
 
 #include "kv/codec/command_entry.hpp"
@@ -133,14 +132,8 @@ void Applier::prefetch(std::span<const raft::Entry> entries) const {
   context_.state.prefetch_entries(commands);
 }
 
-std::optional<WallMillis> Applier::timestamp_if_late(const raft::Entry& entry) const {
-  const WallMillis stamp = kv::decode_command_entry(entry.payload.view()).value().time;
-  const std::chrono::milliseconds age(std::max(timekeeper_.estimate(), stamp) - stamp);
-  const bool is_late = age > kMaxReplyDelay && context_.service.is_overdue(context_.now - age);
-  return is_late && !is_in_session(entry) ? std::optional(stamp) : std::nullopt;
-}
-
-// A TTL runs from the entry's timestamp, but the holder of a lock counts it from the reply.
+// A TTL runs from the entry's timestamp, but the holder of a lock counts it from the reply. The
+// delay is measured on the local clock, because the cluster time is underestimated after a pause.
 kv::Reply Applier::apply_for(const raft::Entry& entry, Origin* writer) {
   const bool needs_reply = writer != nullptr && needs_full_reply(context_.options, entry, *writer);
   const auto apply = [&] {
@@ -149,12 +142,14 @@ kv::Reply Applier::apply_for(const raft::Entry& entry, Origin* writer) {
       observer->on_applied(entry.id(), needs_reply ? &result : nullptr);
     return result;
   };
-  if (!needs_reply || !context_.service.is_overdue(writer->arrived_at)) return apply();
-  const std::optional<WallMillis> stamp = timestamp_if_late(entry);
-  if (!stamp) return apply();
+  if (!needs_reply || !context_.service.is_overdue(writer->sent_at)) return apply();
+  const Duration delay = context_.now - writer->sent_at;
+  if (delay <= kMaxReplyDelay || is_in_session(entry)) return apply();
   kv::Reply result;
   const auto expiry = context_.state.first_expiry_of_new_keys([&] { result = apply(); });
-  if (!expiry || timekeeper_.estimate() <= std::midpoint(*stamp, *expiry)) return result;
+  const WallMillis stamp = kv::decode_command_entry(entry.payload.view()).value().time;
+  const auto delay_ms = static_cast<WallMillis>(delay / std::chrono::milliseconds(1));
+  if (!expiry || *expiry >= stamp + 2 * delay_ms) return result;
   return kv::Reply::error(kv::error_line(
       "UNCERTAIN", {{"index", entry.index.value()}},
       "the write was applied, but an outage delayed this reply by over half the TTL of a key that "
@@ -178,8 +173,7 @@ kv::Reply Applier::measure_and_apply(const raft::Entry& entry, Origin* writer, b
   const auto due = state.expiry_deadline(state.cluster_time());
   // Later entries and reads have waited for its records too.
   const Duration wait = entry.index == ready_through_ ? last_wait_ : Duration{};
-  timekeeper_.purges().on_applied(wait + (context_.read_clock() - begin),
-                                  due && *due <= state.cluster_time());
+  purges_.on_applied(wait + (context_.read_clock() - begin), due && *due <= state.cluster_time());
   return result;
 }
 

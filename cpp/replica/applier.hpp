@@ -6,7 +6,7 @@
 #include <span>
 #include <vector>
 
-#include "replica/clock/timekeeper.hpp"
+#include "replica/clock/purge_schedule.hpp"
 #include "replica/context.hpp"
 #include "replica/divergence_check.hpp"
 #include "replica/sequencer.hpp"
@@ -18,13 +18,13 @@ namespace kvcluster::replica {
 class Applier {
  public:
   Applier(const Context& context, Sequencer& sequencer, Responder& responder, Router& router,
-          DivergenceCheck& hash_check, Timekeeper& timekeeper)
+          DivergenceCheck& hash_check, PurgeSchedule& purges)
       : context_(context),
         sequencer_(sequencer),
         responder_(responder),
         router_(router),
         hash_check_(hash_check),
-        timekeeper_(timekeeper) {}
+        purges_(purges) {}
 
   void enqueue(std::vector<raft::Entry> committed);
   [[nodiscard]] bool empty() const { return queue_.empty(); }
@@ -56,9 +56,6 @@ class Applier {
   // Returns true if the next entry need not wait for the disk.
   [[nodiscard]] bool request_records();
   void prefetch(std::span<const raft::Entry> entries) const;
-  // Returns the entry's timestamp if an outage has since delayed its reply by over kMaxReplyDelay.
-  // Requests in a session are exempt.
-  [[nodiscard]] std::optional<WallMillis> timestamp_if_late(const raft::Entry& entry) const;
   // Applies the entry, and returns the reply for `writer`, which may be null.
   [[nodiscard]] kv::Reply apply_for(const raft::Entry& entry, Origin* writer);
   // Applies the entry. Adds the elapsed time to `writer`, if there is one, or reports it to the
@@ -72,7 +69,7 @@ class Applier {
   Responder& responder_;
   Router& router_;
   DivergenceCheck& hash_check_;
-  Timekeeper& timekeeper_;
+  PurgeSchedule& purges_;
   std::vector<raft::Entry> queue_;
   std::size_t next_ = 0;  // position in queue_ of the first unapplied entry
   Group group_;           // starts at next_, and is empty unless it waits

@@ -18,6 +18,7 @@ struct Origin {
   bool is_sequenced = false;                // a write whose completion the Sequencer needs
   Duration execution_time{};                // so far
   Instant arrived_at{};                     // at this node's replica
+  Instant sent_at{};                        // when the write was last forwarded or appended
 
   [[nodiscard]] bool is_local() const { return node == kNoNode; }
   // For a rehearsed request. The time makes it differ from those of other processes.

@@ -181,7 +181,7 @@ struct Replica::Impl {
   AbandonedPops abandoned_pops{context, timekeeper, absences};
   Proposer proposer{context, timekeeper, scripts};
   Responder responder{context, router};
-  Applier applier{context, sequencer, responder, router, hash_check, timekeeper};
+  Applier applier{context, sequencer, responder, router, hash_check, timekeeper.purges()};
 
   Index core_applied = state.applied();  // last applied index reported to the core
   bool was_leader = false;               // at the last role change

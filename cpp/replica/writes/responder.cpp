@@ -11,6 +11,7 @@ void Responder::track(std::vector<QueuedWrite> requests, const raft::Proposed& p
   const Instant deadline = context_.request_deadline();
   for (Index next = proposed.first; QueuedWrite & request : requests) {
     if (proposed.accepted) {
+      request.origin.sent_at = context_.now;
       writes_.add({std::exchange(next, next.next()), proposed.term, request.origin, deadline,
                    request.origin.is_local() ? std::move(request.encoded) : Slice()});
     } else {

@@ -147,6 +147,7 @@ void Router::route_as_follower(QueuedWrite request) {
     return context_.outbox.abandon(request.origin, Outcome::kNotLeader);
   KV_CHECK(request.origin.is_sequenced, "a local write must pass through the sequencer");
   request.is_tagged = true;
+  request.origin.sent_at = context_.now;
   const Leadership to = leader();
   KV_CHECK(to.node != kNoNode && !context_.is_leader(),
            "only a follower that knows its leader may forward a write");
@@ -204,8 +205,8 @@ void Router::refuse_overtaken(const Origin& origin) {
 bool Router::may_be_outdated(NodeId from, const ForwardReply& reply) const {
   const QueuedWrite* const write = forwarder_.find_sent_to(from, reply.id);
   return write != nullptr && write->is_tagged &&
-         context_.now - write->origin.arrived_at > kMaxReplyDelay &&
-         context_.service.may_be_overdue(write->origin.arrived_at, context_.now);
+         context_.now - write->origin.sent_at > kMaxReplyDelay &&
+         context_.service.may_be_overdue(write->origin.sent_at, context_.now);
 }
 
 void Router::on_reply(NodeId from, const ForwardReply& reply) {
