@@ -87,15 +87,20 @@ namespace kvcluster::sim {
   X(PipelineLoading, "a pipeline received LOADING")                          \
   X(HalfClosed, "a client half-closed its connection")                       \
   X(SendBufferFull, "a slow client filled the node's send buffer")           \
+  X(WriteAbandoned, "a client gave up on a write and hung up")               \
+  X(WriteOvertook, "a write overtook within the guarantee's limits")         \
+  X(ClosedAfterAbsence, "a node that was away closed its clients")           \
   X(ListenerNotified, "a listener received a change")                        \
   X(ListenerClosed, "a node without a leader closed a listener")             \
   X(LockExpired, "a lock expired and was granted again")                     \
+  X(LockUncertain, "a delayed grant of a lock became UNCERTAIN")             \
   X(WatchFailed, "EXEC followed a WATCH that had failed")                    \
   X(PermissionGranted, "a user gained a permission during its requests")     \
   X(CommandRevoked, "a command failed after a revocation")                   \
   X(SecondCluster, "a member started alone on an empty disk")                \
   X(KeyEvicted, "a key was evicted to stay below the quota")                 \
   X(JobRepeated, "a job was delivered twice after an outage")                \
+  X(JobDropped, "a worker could not record its job in an outage")            \
   X(LearnerPromoted, "a learner that had caught up became a voter")          \
   X(VotersChanged, "a change of the voter set completed")                    \
   X(DisksFilled, "clients filled all disks and then freed them")             \

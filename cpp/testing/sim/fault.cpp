@@ -147,6 +147,31 @@ std::vector<Fault> generate_stalls(const Profile& profile, Random random, Durati
   return faults;
 }
 
+// Generates outages that outlast the timeouts of clients, and sometimes the wait for a leader. One
+// node is paused or partitioned off, or all other nodes are paused or killed.
+std::vector<Fault> generate_outages(const Profile& profile, Random random, Duration time) {
+  std::vector<Fault> faults;
+  if (!profile.outages) return faults;
+  for (Duration at{}; faults.size() < kMaxFaults;) {
+    at += millis_between(random, 1000, 3000);
+    if (at >= time) break;
+    const auto chosen = static_cast<std::uint8_t>(random.between(1, profile.nodes));
+    const bool hits_others = random.chance(1, 4);
+    const FaultKind kind = random.chance(1, 2) ? FaultKind::kPause
+                           : hits_others       ? FaultKind::kKill
+                                               : FaultKind::kIsolate;
+    Duration duration = millis_between(random, 700, random.chance(1, 2) ? 2000 : 5000);
+    if (random.chance(1, hits_others ? 2 : 6)) duration += profile.replica.leader_wait;
+    for (std::uint8_t node = 1; node <= profile.nodes; ++node) {
+      if ((node == chosen) == hits_others) continue;
+      const auto peer = static_cast<std::uint8_t>(node % profile.nodes + 1);
+      faults.push_back({at, kind, node, peer, duration, random_amount(kind, random)});
+    }
+    at += duration;
+  }
+  return faults;
+}
+
 }  // namespace
 
 std::string_view to_string(FaultKind kind) {
@@ -264,6 +289,7 @@ std::vector<Fault> generate_faults(const Profile& profile, std::uint64_t seed, D
   add(generate_independent(FaultKind::kUpgrade, profile.upgrade_interval, profile,
                            random_stream(seed, Stream::kFaults, 12), time));
   add(generate_stalls(profile, random_stream(seed, Stream::kFaults, 50), time));
+  add(generate_outages(profile, random_stream(seed, Stream::kFaults, 51), time));
   return faults;
 }
 

@@ -8,6 +8,7 @@
 #include <algorithm>
 #include <array>
 #include <cstdint>
+#include <functional>
 #include <initializer_list>
 #include <map>
 #include <memory>
@@ -62,7 +63,9 @@ struct World {
   Coverage& coverage;
   Invariants& invariants;
   CompletionSink& clients;
-  Outages outages{};
+  Outages outages{profile};
+  // Observes each request that a node sends to the leader.
+  std::function<void(BytesView)> on_forwarded{};
 };
 
 class Host final : public PeerHandler,
@@ -193,6 +196,10 @@ class Host final : public PeerHandler,
   [[nodiscard]] const node::Quota& quota() const { return node_->quota(); }
   [[nodiscard]] bool is_apply_blocked() const { return node_->checkpoints()->apply_must_wait(); }
   [[nodiscard]] bool paused() const { return paused_; }
+  // True if the node is paused, or if partitions separate it from most other nodes.
+  [[nodiscard]] bool is_cut_off() const { return paused_ || world_.network.is_isolated(id_); }
+  // Converts the true time to that of the node's monotonic clock.
+  [[nodiscard]] Instant to_local(Instant global) const;
   // Returns how long the process has run without a pause since `start`.
   [[nodiscard]] Duration running_since(Instant start) const {
     return paused_ ? Duration{} : world_.scheduler.now() - std::max(start, resumed_at_);
@@ -221,7 +228,6 @@ class Host final : public PeerHandler,
 
   // host.cpp
   [[nodiscard]] Instant next_iteration() const;
-  [[nodiscard]] Instant to_local(Instant global) const;
   [[nodiscard]] Instant to_global(Instant local) const;
   [[nodiscard]] storage::StoreOptions store_options();
   void make_peers();

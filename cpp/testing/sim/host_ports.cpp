@@ -65,11 +65,13 @@ void Host::close_all() {
 
 bool Host::send(NodeId to, replica::PeerMessage&& message) {
   const auto peer = static_cast<std::uint8_t>(to.value());
-  const bool forward = replica::as_forward(message) != nullptr;
-  const bool queue_full = forward && random_.below(1000) < world_.profile.full_queue_permille;
+  const replica::Forward* const forward = replica::as_forward(message);
+  const bool queue_full =
+      forward != nullptr && random_.below(1000) < world_.profile.full_queue_permille;
   const bool sent = !queue_full && world_.network.link_up(id_, peer);
-  if (forward) world_.coverage.hit(sent ? Path::kForwarded : Path::kForwardNotSent);
+  if (forward != nullptr) world_.coverage.hit(sent ? Path::kForwarded : Path::kForwardNotSent);
   if (!sent) return false;
+  if (forward != nullptr && world_.on_forwarded) world_.on_forwarded(forward->request.view());
   if (const auto* request = std::get_if<replica::ReadIndexRequest>(&message)) {
     world_.invariants.on_read_index_request(id_, request->id);
   }
@@ -166,8 +168,10 @@ void Host::on_stale_link(NodeId peer) {
 void Host::on_message(NodeId from, const replica::PeerMessage& message) {
   frontend_->clients().presence().receive(from, message);
   const auto* const raft_message = std::get_if<raft::Message>(&message);
-  if (raft_message != nullptr && is_leader() && raft_message->term == term())
-    world_.outages.on_contact(static_cast<std::uint8_t>(from.value()), world_.scheduler.now());
+  if (raft_message != nullptr && is_leader() && raft_message->term == term()) {
+    world_.outages.on_message(id_, replica().core().configuration(),
+                              static_cast<std::uint8_t>(from.value()), world_.scheduler.now());
+  }
   if (std::holds_alternative<replica::ChecksumReport>(message)) {
     world_.coverage.hit(Path::kStateHashesCompared);
   }

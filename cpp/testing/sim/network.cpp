@@ -211,6 +211,13 @@ void Network::unblock(std::uint8_t from, std::uint8_t to, BlockMode mode) {
   if (!blocked(from, to)) deliver_held(from, to);
 }
 
+bool Network::is_isolated(std::uint8_t id) const {
+  int cut = 0;
+  for (std::uint8_t peer = 1; peer <= profile_.nodes; ++peer)
+    cut += blocked(id, peer) && blocked(peer, id) ? 1 : 0;
+  return 2 * cut >= profile_.nodes;
+}
+
 void Network::deliver_held(std::uint8_t from, std::uint8_t to) {
   Connection& link = connection(from, to);
   for (const Event& event : std::exchange(link.held, {})) {

@@ -81,6 +81,8 @@ class Network {
   [[nodiscard]] bool has_inbound(std::uint8_t from, std::uint8_t to) const {
     return connection(from, to).inbound != 0;
   }
+  // Returns true if the links between the node and most other nodes are blocked in both directions.
+  [[nodiscard]] bool is_isolated(std::uint8_t id) const;
   void send(std::uint8_t from, std::uint8_t to, std::vector<replica::PeerMessage> messages);
   // Closes the outbound connections and dials again with a new Hello.
   void reconnect(std::uint8_t id);

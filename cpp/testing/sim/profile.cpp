@@ -165,6 +165,15 @@ void randomize_eviction(Random random, Profile& profile) {
   profile.chunk_bytes = std::max<std::size_t>(profile.chunk_bytes, 8U << 10U);
 }
 
+// A clone answers the leader in place of its original, which hides the original's absence.
+void randomize_outages(Random random, Profile& profile) {
+  if (profile.initial_members < 3 || profile.clone_interval != Duration{}) return;
+  profile.outages = random.chance(1, 3);
+  // A node with a short wait closes its clients before a long absence has ended.
+  if (profile.outages && random.chance(1, 2))
+    profile.replica.leader_wait = milliseconds(random.between(4000, 10'000));
+}
+
 void randomize_initial_state(Random random, Profile& profile) {
   if (!random.chance(1, 6)) return;
   profile.initial_state = random.chance(1, 2) ? InitialState::kEmpty : InitialState::kRestored;
@@ -259,6 +268,7 @@ Profile generate_profile(std::uint64_t seed) {
   randomize_limits(random, profile);
   randomize_resp_clients(random_stream(seed, Stream::kProfile, 18), profile);
   randomize_eviction(random_stream(seed, Stream::kProfile, 19), profile);
+  randomize_outages(random_stream(seed, Stream::kProfile, 20), profile);
   if (random.chance(1, 2)) {
     profile.pipelines = static_cast<std::uint8_t>(random.between(1, 3));
     randomize_leader_wait(random_stream(seed, Stream::kProfile, 15), profile);
@@ -314,6 +324,7 @@ std::string describe(const Profile& profile) {
       {profile.listeners, ", listeners"},
       {profile.revocations, ", revocations"},
       {profile.eviction, ", eviction"},
+      {profile.outages, ", impatient clients"},
       {profile.cold_interval != 0, ", cold records"},
       {profile.follower_mode == settings::FollowerMode::kReject, ", followers reject"}};
   for (const auto& [is_enabled, text] : features) workloads += is_enabled ? text : "";

@@ -40,7 +40,7 @@ inline constexpr int kCacheDatabase = 9;
 struct Profile {
   [[nodiscard]] bool has_resp_clients() const {
     return pipelines > 0 || locks || expiry || transactions || queues || listeners || revocations ||
-           eviction;
+           eviction || outages;
   }
 
   std::uint8_t nodes = 3;            // includes spare nodes
@@ -116,6 +116,7 @@ struct Profile {
   bool listeners = false;
   bool revocations = false;
   bool eviction = false;
+  bool outages = false;  // impatient clients, probes and workers, and additional outages for them
   bool cache_reads = false;           // with `eviction`, checks which keys are evicted first
   std::uint8_t pipelines = 0;         // number of pipelining connections
   std::uint64_t pipeline_depth = 2;   // maximum commands per batch

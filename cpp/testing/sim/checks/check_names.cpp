@@ -52,6 +52,10 @@ std::string_view to_string(Check check) {
       return "redelivery";
     case Check::kHangUps:
       return "hang-ups";
+    case Check::kAbandonedWrites:
+      return "abandoned writes";
+    case Check::kAvailability:
+      return "availability";
     case Check::kLocks:
       return "locks";
     case Check::kWatch:

@@ -50,6 +50,8 @@ enum class Check : std::uint8_t {
   kListeners,           // a listener receives every change from its start on, or is closed
   kRedelivery,          // no job is lost, and one is repeated only if its confirmation is lost
   kHangUps,             // the commands of a client are run even if it hangs up
+  kAbandonedWrites,     // a write that its client gave up on does not overtake a later one
+  kAvailability,        // a node closes its Redis clients if it cannot serve, and not without cause
   kLocks,               // two clients never hold one lock within its TTL
   kWatch,               // EXEC aborts if and only if a watched key changed
   kConnectionState,     // a transaction leaves its connection in the state that Redis would

@@ -295,7 +295,7 @@ void Cluster::liveness_phase() {
     }
     if (!node(id).is_serving() || (has_membership_changes() && node(id).repairing())) continue;
     clients_.check_exactly_once(id, node(id).state());
-    if (node(id).is_healthy()) resp_.check_jobs(node(id));
+    if (node(id).is_healthy()) resp_.check_stored(node(id));
     if (profile_.initial_state == InitialState::kRestored && !node(id).has_backup_records()) {
       invariants_.report(Check::kDurability, id,
                          fmt::format("node {} is missing records restored from the backup", id));

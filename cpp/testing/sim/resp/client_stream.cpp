@@ -22,7 +22,11 @@ class ClientStream::NodeEnd final : public frontend::Socket {
     if (!std::exchange(stream_->flush_scheduled_, true))
       stream_->host_.frontend().schedule_flush(stream_);
   }
-  [[nodiscard]] bool has_hung_up() const override { return stream_->has_hung_up_; }
+  [[nodiscard]] bool has_hung_up() const override { return stream_->has_hung_up(); }
+  [[nodiscard]] Duration age() const override {
+    const Host& host = stream_->host_;
+    return host.to_local(stream_->world_.scheduler.now()) - host.to_local(stream_->established_at_);
+  }
   void close_after_flush() override {
     if (!std::exchange(stream_->is_closing_, true)) schedule_flush();
   }
@@ -40,14 +44,17 @@ class ClientStream::NodeEnd final : public frontend::Socket {
   std::shared_ptr<ClientStream> stream_;
 };
 
-ClientStream::ClientStream(World& world, Host& host, Random random, std::function<void()> on_change)
+ClientStream::ClientStream(World& world, Host& host, Link link, Random random,
+                           std::function<void()> on_change)
     : world_(world),
       host_(host),
       generation_(host.generation()),
+      link_(link),
+      established_at_(world.scheduler.now()),
       random_(random),
       on_change_(std::move(on_change)),
       send_buffer_limit_(random_.chance(1, 4) ? 100 : 64U << 10U),
-      is_slow_reader_(random_.chance(1, 8)) {}
+      is_slow_reader_(random_.chance(1, 8) && link == Link::kErratic) {}
 
 Duration ClientStream::latency() {
   return world_.profile.latency_min + random_duration(random_, world_.profile.latency_min);
@@ -56,7 +63,7 @@ Duration ClientStream::latency() {
 // --- from the client to the node ---
 
 bool ClientStream::write(BytesView bytes) {
-  const bool is_whole = random_.chance(2, 3);
+  const bool is_whole = random_.chance(2, 3) || link_ != Link::kErratic;
   // Later parts may arrive after the replies to earlier ones.
   for (Duration delay{}; !bytes.empty();) {
     const bool is_last = is_whole || random_.chance(1, 3);
@@ -77,8 +84,7 @@ void ClientStream::hang_up() {
 void ClientStream::transmit(Segment segment, Duration delay) {
   segments_.push_back(std::move(segment));
   last_arrival_ = std::max(last_arrival_, world_.scheduler.now() + delay + latency());
-  world_.scheduler.call_at(last_arrival_, host_.id(),
-                           [self = shared_from_this()] { self->arrive(); });
+  world_.scheduler.call_at(last_arrival_, 0, [self = shared_from_this()] { self->arrive(); });
 }
 
 void ClientStream::run_on_node(Instant time, void (ClientStream::*handler)()) {
@@ -90,17 +96,45 @@ void ClientStream::run_on_node(Instant time, void (ClientStream::*handler)()) {
 }
 
 void ClientStream::arrive() {
-  const Segment segment = std::move(segments_.front());
-  segments_.pop_front();
+  if (lost_segments_ == 0 && !is_blocked()) return receive(1);
+  if (++lost_segments_ == 1) retransmit(std::chrono::milliseconds(200));  // Linux's minimum timeout
+}
+
+// TCP doubles its timeout, so the segments may arrive long after the fault has ended.
+void ClientStream::retransmit(Duration timeout) {
+  world_.scheduler.call_at(world_.scheduler.now() + timeout, 0,
+                           [self = shared_from_this(), timeout] {
+                             if (self->is_blocked()) return self->retransmit(2 * timeout);
+                             self->receive(std::exchange(self->lost_segments_, 0));
+                           });
+}
+
+void ClientStream::receive(std::size_t segments) {
+  const Instant now = world_.scheduler.now();
+  for (; segments > 0; --segments, segments_.pop_front()) {
+    const Segment::Kind kind = segments_.front().kind;
+    input_ += segments_.front().data;
+    if (kind == Segment::Kind::kData) {
+      data_arrived_at_ = now;
+    } else if (!has_hung_up()) {
+      hang_up_arrived_at_ = now;
+      fin_pending_ = true;
+    }
+    is_client_gone_ = kind == Segment::Kind::kClose;
+    is_reset_ = kind == Segment::Kind::kReset || (is_client_gone_ && !send_buffer_.empty());
+  }
+  if (!host_.paused()) return on_readable();
+  if (!std::exchange(read_deferred_, true))
+    world_.scheduler.call_at(now, host_.id(), [self = shared_from_this()] { self->on_readable(); });
+}
+
+void ClientStream::on_readable() {
+  read_deferred_ = false;
   if (id_ == 0 && !has_exited() && host_.frontend().is_accepting()) {
     is_open_ = true;
     id_ = host_.frontend().clients().accept(std::make_unique<NodeEnd>(shared_from_this()));
   }
   if (!is_open_) return schedule_read();  // the client learns that the stream has ended
-  input_ += segment.data;
-  if (segment.kind != Segment::Kind::kData) fin_pending_ |= !std::exchange(has_hung_up_, true);
-  is_client_gone_ = segment.kind == Segment::Kind::kClose;
-  is_reset_ = segment.kind == Segment::Kind::kReset || (is_client_gone_ && !send_buffer_.empty());
   if (is_reset_) flush();
   if (is_open_) deliver();
   // A busy node reads several sockets before its next event loop iteration.
@@ -131,7 +165,7 @@ void ClientStream::flush() {
     const BytesView sent =
         output_.front(scratch).substr(0, send_buffer_limit_ - send_buffer_.size());
     send_buffer_ += sent;
-    if (!has_hung_up_) sent_in_time_ += sent;
+    if (!has_hung_up()) sent_in_time_ += sent;
     is_reset_ = is_client_gone_;
     output_.consume(sent.size());
     schedule_read();
@@ -145,7 +179,8 @@ void ClientStream::flush() {
 
 void ClientStream::schedule_read() {
   if (std::exchange(read_scheduled_, true)) return;
-  const Duration pause = is_slow_reader_ ? std::chrono::milliseconds(40) : Duration{};
+  const Duration pause =
+      is_slow_reader_ || is_blocked() ? std::chrono::milliseconds(40) : Duration{};
   world_.scheduler.call_at(world_.scheduler.now() + latency() + random_duration(random_, pause), 0,
                            [self = shared_from_this()] { self->read(); });
 }
@@ -153,6 +188,7 @@ void ClientStream::schedule_read() {
 void ClientStream::read() {
   read_scheduled_ = false;
   if (!on_change_) return;
+  if (is_blocked()) return schedule_read();
   if (has_exited()) send_buffer_.clear();
   const bool is_partial = is_slow_reader_ && random_.chance(1, 2);
   const std::size_t size =

@@ -1,8 +1,8 @@
 // A simulated TCP connection between a client and a node. The node's end behaves like
 // net::ClientConnection.
 //
-// The client's writes may be split at any byte. The node's output passes through a bounded send
-// buffer, which some clients read slowly and which is lost when the process exits.
+// The node's kernel receives input and new connections even while the process is paused. The node's
+// output passes through a bounded send buffer, which is lost when the process exits.
 //
 // Not thread-safe.
 #pragma once
@@ -16,10 +16,16 @@
 
 namespace kvcluster::sim {
 
+enum class Link : std::uint8_t {
+  kErratic,       // writes may be split at any byte and delayed, and replies may be read slowly
+  kPrompt,        // adds only its latency
+  kSharesFaults,  // like kPrompt, but carries nothing while the node is cut off (Host::is_cut_off)
+};
+
 class ClientStream : public std::enable_shared_from_this<ClientStream> {
  public:
   // `on_change` is called when received() grows or the stream ends.
-  ClientStream(World& world, Host& host, Random random, std::function<void()> on_change);
+  ClientStream(World& world, Host& host, Link link, Random random, std::function<void()> on_change);
 
   // --- The client's end.
 
@@ -46,7 +52,16 @@ class ClientStream : public std::enable_shared_from_this<ClientStream> {
   void flush();
   // The frontend's ID of the connection, or 0 if the node has not accepted it.
   [[nodiscard]] std::uint64_t id() const { return id_; }
-  [[nodiscard]] bool is_served() const { return is_open_ || (!segments_.empty() && !has_exited()); }
+  [[nodiscard]] bool is_served() const {
+    return is_open_ || ((!segments_.empty() || read_deferred_) && !has_exited());
+  }
+  // Returns true if the process to which the client connected no longer runs.
+  [[nodiscard]] bool has_exited() const {
+    return !host_.running() || host_.generation() != generation_;
+  }
+  // The times at which the node's kernel received the latest data and the hang-up.
+  [[nodiscard]] Instant data_arrived_at() const { return data_arrived_at_; }
+  [[nodiscard]] Instant hang_up_arrived_at() const { return hang_up_arrived_at_; }
   // The output that the node wrote to the socket before it could know of a hang-up.
   [[nodiscard]] const Bytes& sent_in_time() const { return sent_in_time_; }
 
@@ -58,14 +73,18 @@ class ClientStream : public std::enable_shared_from_this<ClientStream> {
     Bytes data{};
   };
 
-  [[nodiscard]] bool has_exited() const {
-    return !host_.running() || host_.generation() != generation_;
+  [[nodiscard]] bool is_blocked() const {
+    return link_ == Link::kSharesFaults && !has_exited() && host_.is_cut_off();
   }
+  [[nodiscard]] bool has_hung_up() const { return hang_up_arrived_at_ != Instant::max(); }
   [[nodiscard]] Duration latency();
   void transmit(Segment segment, Duration delay);
   // If the node's end is still open at `time`, calls `handler` and runs an event loop iteration.
   void run_on_node(Instant time, void (ClientStream::*handler)());
   void arrive();
+  void retransmit(Duration timeout);
+  void receive(std::size_t segments);
+  void on_readable();
   void deliver();
   void schedule_read();
   void read();
@@ -73,11 +92,16 @@ class ClientStream : public std::enable_shared_from_this<ClientStream> {
   World& world_;
   Host& host_;
   std::uint32_t generation_;
+  Link link_;
+  Instant established_at_;
   Random random_;
   std::function<void()> on_change_;  // empty once the client's end is closed
 
-  std::deque<Segment> segments_;  // in transit to the node
+  std::deque<Segment> segments_;   // in transit to the node
+  std::size_t lost_segments_ = 0;  // the first of segments_, which await a retransmission
   Instant last_arrival_{};
+  Instant data_arrived_at_{};
+  Instant hang_up_arrived_at_ = Instant::max();
   Bytes send_buffer_;  // in transit to the client
   std::size_t send_buffer_limit_;
   bool is_slow_reader_;
@@ -89,7 +113,7 @@ class ClientStream : public std::enable_shared_from_this<ClientStream> {
   std::uint64_t id_ = 0;  // 0 until the node accepts the connection
   bool is_open_ = false;
   bool is_closing_ = false;
-  bool has_hung_up_ = false;
+  bool read_deferred_ = false;   // segments have arrived while the process is paused
   bool is_client_gone_ = false;  // the next write causes a reset
   bool is_reset_ = false;        // writes fail
   bool fin_pending_ = false;

@@ -1,7 +1,7 @@
 // Connections that end early.
 //
-// All commands of a client that hangs up are run, unless its node fails or cannot run one of them.
-// A wait without a timeout ends only with data, an error or the end of the connection.
+// All commands of a client that hangs up are run, unless its node has an outage or cannot run one
+// of them. A wait without a timeout ends only with data, an error or the end of the connection.
 #include "testing/sim/resp/workloads.hpp"
 #include "testing/sim/workload/evaluated_calls.hpp"
 
@@ -28,9 +28,10 @@ Task RespWorkloads::send_and_hang_up(RespClient& client) {
     const auto stream = client.stream();
     while (stream->is_served()) co_await client.sleep(kSampleInterval);
     Host& host = stream->host();
-    const bool may_be_incomplete = stream->id() == 0 ||
-                                   world_.outages.had_outage(host.id(), begin, now()) ||
-                                   host.frontend().has_refused(stream->id(), begin);
+    const bool may_be_incomplete =
+        stream->id() == 0 ||
+        world_.outages.had_outage(host.id(), begin, now(), Outages::kMinOutage) ||
+        host.frontend().has_refused(stream->id(), begin);
     client.connect();
     const Response count = co_await client.call("GETDEL", key);
     if (may_be_incomplete || !count.ok() || to_number(*count.reply) == increments) continue;

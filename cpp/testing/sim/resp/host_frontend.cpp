@@ -39,11 +39,36 @@ HostFrontend::HostFrontend(Host& host, const replica::Options& replica)
 
 std::vector<replica::Outgoing> HostFrontend::poll() {
   World& world = host_.world_;
-  if (leader() != kNoNode) leader_seen_at_ = world.scheduler.now();
-  if (is_leader()) world.outages.on_contact(host_.id(), world.scheduler.now());
+  observe_availability(world.scheduler.now());
+  const auto is_self = [this](NodeId voter) { return voter == options_.id; };
+  const bool leads_alone =
+      is_leader() && raft::quorum_value(host_.replica().core().configuration(), is_self);
+  world.outages.on_iteration(host_.id(), leads_alone, world.scheduler.now());
   if (phase() != node::Phase::kServing || frontend::leader_error(*this))
     refused_at_ = world.scheduler.now();
   return clients_.poll(now());
+}
+
+void HostFrontend::observe_availability(Instant time) {
+  const Duration wait = options_.leader_wait;
+  const bool is_serving = phase() == node::Phase::kServing;
+  if (!is_serving || (leader() == kNoNode && time - leader_seen_at_ > wait - wait / 10))
+    doubted_at_ = time;
+  if (leader() != kNoNode) leader_seen_at_ = time;
+
+  if (leader() != kNoNode || !is_serving) {
+    leaderless_since_.reset();
+  } else if (!leaderless_since_) {
+    leaderless_since_ = time;
+  }
+  const bool is_unavailable =
+      is_serving ? leaderless_since_ && host_.running_since(*leaderless_since_) > wait + wait / 10
+                 : !node::is_stopping(phase());
+  if (!is_unavailable) {
+    unavailable_since_.reset();
+  } else if (!unavailable_since_) {
+    unavailable_since_ = time;
+  }
 }
 
 void HostFrontend::complete(replica::Completion&& completion) {

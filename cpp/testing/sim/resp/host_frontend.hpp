@@ -2,6 +2,7 @@
 #pragma once
 
 #include <memory>
+#include <optional>
 #include <set>
 #include <string>
 #include <vector>
@@ -24,6 +25,10 @@ class HostFrontend final : frontend::LocalNode {
   [[nodiscard]] const std::string& client_address() const override { return address_; }
   // The simulator's time at which poll() last found that the node had a leader.
   [[nodiscard]] Instant leader_seen_at() const { return leader_seen_at_; }
+  // A node cannot serve while it refuses all commands, or once it has had no leader for
+  // leader-wait-ms. The first result is late and the second is early, to allow for clock drift.
+  [[nodiscard]] std::optional<Instant> unavailable_since() const { return unavailable_since_; }
+  [[nodiscard]] bool may_have_been_unavailable(Instant since) const { return doubted_at_ >= since; }
   // Returns true if a request of the connection has failed, or if the node has refused commands at
   // or after `since`.
   [[nodiscard]] bool has_refused(std::uint64_t connection, Instant since) const {
@@ -39,6 +44,8 @@ class HostFrontend final : frontend::LocalNode {
   void flush();
 
  private:
+  void observe_availability(Instant time);
+
   [[nodiscard]] node::Node& node() override;
   [[nodiscard]] const node::Node& node() const override;
   [[nodiscard]] const node::Peers& peers() const override;
@@ -60,6 +67,9 @@ class HostFrontend final : frontend::LocalNode {
   std::string address_;
   bool is_accepting_ = true;
   Instant leader_seen_at_;
+  std::optional<Instant> leaderless_since_;
+  std::optional<Instant> unavailable_since_;
+  Instant doubted_at_{};  // the last time at which the node may have been unable to serve
   Instant refused_at_{};
   std::set<std::uint64_t> failed_connections_;
   std::vector<std::shared_ptr<ClientStream>> unflushed_;

@@ -1,7 +1,8 @@
 // Checks the promise for the elements of blocking pops (docs/guides/job-queues.md).
 //
 // An acknowledged element is lost only if its reply was sent to a client that had not hung up. It
-// comes twice only if a node that delivered it had an outage before the pop was final.
+// comes twice only if a node that delivered it had an outage before the pop was final. A job that
+// its worker could not record because of that outage must come again.
 //
 // Not thread-safe.
 #pragma once
@@ -16,6 +17,9 @@ namespace kvcluster::sim {
 
 class Jobs {
  public:
+  // The set to which workers add the jobs that they have received.
+  static constexpr const char* kRecords = "recorded";
+
   explicit Jobs(World& world) : world_(world) {}
 
   // Each value must be unique.
@@ -23,8 +27,13 @@ class Jobs {
   void on_push_acknowledged(const Bytes& value) { jobs_.at(value).is_acknowledged = true; }
   void on_pop_sent(const RespClient& client);
   void on_received(const RespClient& client, const Bytes& value);
-  // From now on, the client may rely on the last pop of its connection.
+  // From now on, the client may rely on the last pop of its connection, unless its node has had an
+  // outage since that pop.
   void on_pop_final(const RespClient& client);
+  // Like on_pop_final(). From feature level 4, the pop is final even after an outage.
+  void on_write_succeeded(const RespClient& client);
+  // The last job that the client received must be recorded or return.
+  void on_dropped(const RespClient& client);
   // Requires: the clients have stopped.
   void check_stored(const Host& host) const;
 
@@ -32,7 +41,10 @@ class Jobs {
   struct Delivery {
     std::uint8_t node = 0;
     Instant requested_at;
+    bool is_upgraded = false;  // the node had applied feature level 4
     Instant final_at = Instant::max();
+    bool is_followed_by_write = false;
+    bool is_dropped = false;
   };
   struct Job {
     Bytes key;

@@ -1,46 +1,79 @@
-// Records each node's outages, after which a popped element may be redelivered. A node has an
-// outage if it fails or loses the leader. Uses the true clock. Not thread-safe.
+// Records each node's failures and silences on the true clock. A node is silent while it is out of
+// contact with a leader that hears from a majority. The checks use this record to decide which
+// guarantees apply. Not thread-safe.
 #pragma once
 
-#include <algorithm>
 #include <array>
 #include <chrono>
 #include <cstdint>
 #include <vector>
 
 #include "base/time.hpp"
+#include "testing/sim/profile.hpp"
 
 namespace kvcluster::sim {
 
 class Outages {
  public:
-  void on_failure(std::uint8_t node, Instant now) { past_[node].push_back({now, now}); }
-  // Called when the node is the leader, or a leader hears from it.
-  void on_contact(std::uint8_t node, Instant now) {
-    if (silent_from(node) < now) past_[node].push_back({silent_from(node), now});
-    heard_at_[node] = now;
-  }
-  // Requires: `end` is not in the future.
-  [[nodiscard]] bool had_outage(std::uint8_t node, Instant begin, Instant end) const {
-    return silent_from(node) < end ||
-           std::ranges::any_of(
-               past_[node],
-               [&](const Outage& outage) { return outage.begin <= end && outage.end >= begin; });
-  }
+  // A longer silence is an outage, in which the node drops the writes of clients that hang up.
+  static constexpr Duration kMinOutage = std::chrono::milliseconds(500);
 
- private:
-  struct Outage {
+  struct Silence {
     Instant begin;
     Instant end;
+    Duration absence{};  // for at least this long, the node was cut off while the others committed
   };
 
-  // The leader redelivers the pops of a node that is silent for 5 s. Its clock may run fast.
-  [[nodiscard]] Instant silent_from(std::uint8_t node) const {
-    return heard_at_[node] + std::chrono::milliseconds(4800);
+  explicit Outages(const Profile& profile) : profile_(profile) {}
+
+  // Called when the node closes all connections, because it exits or discards its data.
+  void on_failure(std::uint8_t node, Instant now) { nodes_[node].failures.push_back(now); }
+  // Called when a leader receives a Raft message of its term from `member`.
+  void on_message(std::uint8_t leader, const raft::Configuration& members, std::uint8_t member,
+                  Instant now);
+  // Called in each iteration of the node. A sole voter is not silent, even while it is paused.
+  void on_iteration(std::uint8_t node, bool leads_alone, Instant now);
+  // Called if the node was cut off from `begin` to `end`, and one leader committed at both times.
+  void on_absent(std::uint8_t node, Instant begin, Instant end);
+
+  // A node acts as if it had restarted after a longer absence.
+  [[nodiscard]] Duration absence_limit() const;
+  [[nodiscard]] Instant last_contact(std::uint8_t node) const { return nodes_[node].contact; }
+  // The silences that have ended, in order. Those of up to two heartbeats are omitted.
+  [[nodiscard]] const std::vector<Silence>& silences(std::uint8_t node) const {
+    return nodes_[node].silences;
   }
 
-  std::array<std::vector<Outage>, 8> past_;
-  std::array<Instant, 8> heard_at_{};
+  // A node measures its outages with its own clock, and learns of them late. These two return true
+  // if the node has failed between `begin` and `end`, or may have acted on an outage in that time.
+  // Requires: `end` is not in the future.
+  //
+  // The outage is a silence that is longer than `length`.
+  [[nodiscard]] bool had_outage(std::uint8_t node, Instant begin, Instant end,
+                                Duration length) const;
+  // The outage is an absence above the limit. Time without any leader does not count.
+  [[nodiscard]] bool had_long_absence(std::uint8_t node, Instant begin, Instant end) const;
+
+ private:
+  struct Node {
+    Instant contact{};
+    Duration absence{};  // in the current silence
+    bool leads_alone = false;
+    std::array<Instant, 8> heard_at{};  // from each member, while this node was the leader
+    std::vector<Silence> silences;
+    std::vector<Instant> failures;
+  };
+  // This element of nodes_ is silent while no leader hears from a majority.
+  static constexpr std::uint8_t kCluster = 0;
+
+  void on_contact(std::uint8_t node, Instant now);
+  [[nodiscard]] bool has_failed(std::uint8_t node, Instant begin, Instant end) const;
+  [[nodiscard]] std::vector<Silence> silences_around(std::uint8_t node, Instant begin,
+                                                     Instant end) const;
+  [[nodiscard]] bool may_exceed(Duration measured, Duration limit) const;
+
+  const Profile& profile_;
+  std::array<Node, 8> nodes_;
 };
 
 }  // namespace kvcluster::sim

@@ -20,16 +20,6 @@ struct RespWorkloads::Step {
   bool is_local_read = false;
 };
 
-Duration RespWorkloads::pause_before_pipeline(Random& random) const {
-  const Profile& profile = world_.profile;
-  // The round trip of a write that a follower forwards and the leader replicates.
-  const Duration round_trip = 2 * profile.latency_min + 4 * profile.latency_max + profile.sync_max;
-  const Duration pause = random_duration(random, 2 * profile.pipeline_pause);
-  const auto busy = busy_times_.upper_bound(now() + round_trip);
-  if (busy == busy_times_.end()) return pause;
-  return std::min(pause, *busy - now() - random_duration(random, round_trip));
-}
-
 RespWorkloads::Step RespWorkloads::send_step(RespClient& client, bool uses_revisions,
                                              std::uint64_t min_index) {
   const Profile& profile = world_.profile;
@@ -91,7 +81,7 @@ Task RespWorkloads::send_pipelines(RespClient& client) {
   std::map<Bytes, std::uint64_t> revisions;  // the latest that this client has seen
   std::uint64_t max_revision = 0;
   for (;;) {
-    co_await client.sleep(pause_before_pipeline(random));
+    co_await client.sleep(pause_before_fault(random, 2 * world_.profile.pipeline_pause, {}));
     client.maybe_reconnect();
     // A client that sends a KV.* command receives different errors (reply/client_errors.hpp).
     const bool uses_revisions = client.connection() % 2 == 0;

@@ -109,8 +109,7 @@ Task RespWorkloads::produce(RespClient& client) {
   }
 }
 
-void RespWorkloads::check_jobs(const Host& host) const {
-  jobs_.check_stored(host);
+void RespWorkloads::check_group_entries(const Host& host) const {
   for (const auto& [key, id] : group_entries_) {
     const kv::Reply entry =
         host.state().read(encode_words({"XPENDING", key, "group", id, id, "1"}));
@@ -146,7 +145,7 @@ Task RespWorkloads::consume(RespClient& client) {
     if (!response.reply) response = co_await client.receive();
     if (!response.items().empty()) response.reply = kv::Reply(response.items().back());
     finish_operation(pop, response);
-    if (response.ok() && timeout == Duration{}) jobs_.on_pop_final(client);
+    if (response.ok() && timeout == Duration{}) jobs_.on_write_succeeded(client);
     if (is_redelivered && response.ok() && !response.is_nil())
       jobs_.on_received(client, to_text(*response.reply));
     if (random.chance(1, 10)) client.disconnect();
@@ -184,7 +183,7 @@ Task RespWorkloads::hold_tokens(RespClient& client, RespClient& neighbor) {
     response = co_await client.receive();
     if (!response.ok()) continue;
     jobs_.on_push_acknowledged(released);
-    jobs_.on_pop_final(client);
+    jobs_.on_write_succeeded(client);
   }
 }
 

@@ -60,22 +60,23 @@ std::int64_t to_number(const kv::Reply& reply) { return parse_integer(to_text(re
 
 // --- the connection ---
 
-void RespClient::connect(bool any_node) {
+Host& RespClient::choose_host(bool any_node, std::uint8_t avoided) {
   const bool needs_leader = !any_node && !world_.profile.replica.forward_to_leader;
   const bool prefers_leader = random_.chance(needs_leader ? 4 : 1, 5);
   Host* chosen = hosts_[1].get();
   for (std::uint64_t running = 0; const auto& host : std::span(hosts_).subspan(1)) {
-    if (host->running() && random_.chance(1, ++running)) chosen = host.get();
+    if (host->running() && host->id() != avoided && random_.chance(1, ++running))
+      chosen = host.get();
   }
   for (const auto& host : std::span(hosts_).subspan(1)) {
-    if (prefers_leader && host->is_leader()) chosen = host.get();
+    if (prefers_leader && host->is_leader() && host->id() != avoided) chosen = host.get();
   }
-  connect_to(*chosen);
+  return *chosen;
 }
 
-void RespClient::connect_to(Host& host) {
+void RespClient::connect_to(Host& host, Link link) {
   disconnect();
-  stream_ = std::make_shared<ClientStream>(world_, host, Random(random_.next()), [this] {
+  stream_ = std::make_shared<ClientStream>(world_, host, link, Random(random_.next()), [this] {
     if (waiting_ && is_ready()) resume();
   });
   ++connections_;
@@ -89,7 +90,10 @@ void RespClient::maybe_reconnect() {
 }
 
 void RespClient::disconnect() {
-  if (is_open()) stream_->hang_up();
+  if (is_open()) {
+    trace("hangs", "up");
+    stream_->hang_up();
+  }
   if (stream_) stream_->received().clear();
   unsent_.clear();
 }

@@ -75,10 +75,12 @@ class RespClient {
         number_(number),
         random_(random_stream(world.seed, Stream::kClients, number)) {}
 
-  // Opens a new connection to a random node. Unless `any_node` is set, a client prefers the leader
-  // if followers do not forward.
-  void connect(bool any_node = false);
-  void connect_to(Host& host);
+  // Returns a random node other than `avoided`. Unless `any_node` is set, a client prefers the
+  // leader if followers do not forward.
+  [[nodiscard]] Host& choose_host(bool any_node, std::uint8_t avoided = 0);
+  // These open a new connection.
+  void connect(bool any_node = false) { connect_to(choose_host(any_node)); }
+  void connect_to(Host& host, Link link = Link::kErratic);
   // Connects unless the connection is open and its last reply was not an error. Also reconnects at
   // random, so that each client visits all nodes.
   void maybe_reconnect();

@@ -1,5 +1,6 @@
 #include "testing/sim/resp/workloads.hpp"
 
+#include <algorithm>
 #include <utility>
 
 namespace kvcluster::sim {
@@ -45,10 +46,37 @@ void RespWorkloads::begin() {
     RespClient& admin = new_client();
     tasks_.push_back(revoke(admin, new_client()));
   }
+  if (!profile.outages) return;
+  world_.on_forwarded = [this](BytesView request) { write_order_.on_forwarded(request); };
+  start(4, &RespWorkloads::write_impatiently);
+  start(1, &RespWorkloads::measure_absences);
+  start(1, &RespWorkloads::probe_node);
+  for (const auto& host : std::span(hosts_).subspan(1)) {
+    tasks_.push_back(stay_connected(new_client(), *host));
+    if (profile.queues && !profile.redelivery) continue;  // the producer turns redelivery off
+    RespClient& consumer = new_client();
+    tasks_.push_back(record_jobs(consumer, new_client(), *host));
+  }
 }
 
 void RespWorkloads::stop() {
   for (RespClient& client : clients_) client.stop();
+}
+
+void RespWorkloads::check_stored(const Host& host) const {
+  jobs_.check_stored(host);
+  check_group_entries(host);
+  write_order_.check_lists(host);
+}
+
+Duration RespWorkloads::pause_before_fault(Random& random, Duration max, Duration margin) const {
+  const Profile& profile = world_.profile;
+  // The round trip of a write that a follower forwards and the leader replicates.
+  const Duration round_trip = 2 * profile.latency_min + 4 * profile.latency_max + profile.sync_max;
+  const Duration pause = random_duration(random, max);
+  const auto busy = busy_times_.upper_bound(now() + round_trip + margin);
+  if (busy == busy_times_.end()) return pause;
+  return std::min(pause, *busy - now() - random_duration(random, round_trip + margin));
 }
 
 Bytes RespWorkloads::current_key(BytesView name) const {

@@ -11,6 +11,7 @@
 
 #include "testing/sim/resp/jobs.hpp"
 #include "testing/sim/resp/resp_client.hpp"
+#include "testing/sim/resp/write_order.hpp"
 #include "testing/sim/workload/requests.hpp"
 
 namespace kvcluster::sim {
@@ -19,14 +20,15 @@ class RespWorkloads {
  public:
   RespWorkloads(World& world, const Hosts& hosts) : world_(world), hosts_(hosts) {}
 
-  // Makes it likely that pipelines are in flight at `time`.
+  // Makes it likely that pipelines and pops are in flight at `time`.
   void send_around(Instant time) { busy_times_.insert(time); }
   // Starts the workloads that the profile enables.
   void begin();
   // Resets all connections. The outcome of their pending writes remains unknown.
   void stop();
-  // Checks that each acknowledged job was received, or is still stored on `host`.
-  void check_jobs(const Host& host) const;
+  // Checks the jobs and the order of writes against the data on `host`. Requires: stop() was
+  // called.
+  void check_stored(const Host& host) const;
   // Appends the operations for the linearizability checker, and adds them to `counters`.
   void take_history(check::History& history, ClientCounters& counters);
 
@@ -48,6 +50,9 @@ class RespWorkloads {
   // Returns a key that changes every few seconds (see key_epoch()).
   [[nodiscard]] Bytes current_key(BytesView name) const;
   [[nodiscard]] Bytes unique_value() { return fmt::format("r{}", ++last_value_); }
+  // Returns a pause of up to `max`. It ends early if a write that is sent then would be in flight
+  // at the next time from send_around(), or would complete at most `margin` before that time.
+  [[nodiscard]] Duration pause_before_fault(Random& random, Duration max, Duration margin) const;
   // Adds an operation to the history. Its outcome is unknown until finish_operation().
   check::Operation& begin_operation(const RespClient& client, std::vector<check::Action> actions);
   void finish_operation(check::Operation& operation, const Response& response) const;
@@ -55,11 +60,11 @@ class RespWorkloads {
   // pipelines.cpp
   struct Step;
   Task send_pipelines(RespClient& client);
-  [[nodiscard]] Duration pause_before_pipeline(Random& random) const;
   [[nodiscard]] Step send_step(RespClient& client, bool uses_revisions, std::uint64_t min_index);
   void check_pipeline(RespClient& client, std::span<Step> steps, bool is_resent);
   // locks.cpp
   Task take_locks(RespClient& client);
+  void check_grant_delay(RespClient& client, Instant created_by, Duration ttl) const;
   // expiry.cpp
   Task issue_expiring(RespClient& client);
   Task read_expiring(RespClient& client);
@@ -73,6 +78,16 @@ class RespWorkloads {
   Task consume(RespClient& client);
   Task read_stream(RespClient& client);
   Task hold_tokens(RespClient& client, RespClient& neighbor);
+  void check_group_entries(const Host& host) const;
+  // job_records.cpp
+  Task record_jobs(RespClient& consumer, RespClient& recorder, Host& host);
+  // impatience.cpp
+  Task write_impatiently(RespClient& client);
+  [[nodiscard]] int send_ordered_writes(RespClient& client);
+  Task measure_absences(RespClient& timer);
+  // availability.cpp
+  Task probe_node(RespClient& client);
+  Task stay_connected(RespClient& client, Host& host);
   // hang_ups.cpp
   Task send_and_hang_up(RespClient& client);
   Task wait_without_timeout(RespClient& client);
@@ -96,6 +111,7 @@ class RespWorkloads {
 
   std::set<Instant> busy_times_;
   Jobs jobs_{world_};
+  WriteOrder write_order_{world_};
   std::set<std::pair<Bytes, Bytes>> group_entries_;  // the streams and IDs that the group received
   // The times of these two are results of true_time().
   struct Expiring {

@@ -283,12 +283,23 @@ void Clients::on_completion(std::uint64_t request_id, const replica::Completion&
 void Clients::on_reply(std::uint64_t request_id, const replica::Completion& completion) {
   ClientCall& request = requests_[request_id];
   Client& client = clients_[request.client];
+  const auto* error = std::get_if<kv::ErrorReply>(&completion.reply.value);
+  // The write was applied, but a key that it created may have expired while its reply was delayed.
+  if (error != nullptr && kv::error_code(error->text) == "UNCERTAIN") {
+    const Duration delay = scheduler_.now() - kOrigin - request.delivered_at;
+    if (request.once || delay + delay / 20 < std::chrono::seconds(1)) {  // allow for clock drift
+      invariants_.report(Check::kUncertain, request.node,
+                         fmt::format("a write {} a session was reported as late after {} ms",
+                                     request.once ? "in" : "outside", delay.count() / 1000));
+    }
+    request.maybe_applied = true;
+    return finish(request_id, check::Outcome::kUnknown);
+  }
   if (!handle_reply(request, completion.reply, completion.index)) {
     // Redis would run every command of the history. The other commands may be invalid on purpose.
     const bool is_valid =
         request.calls.empty() && !request.may_lack_library && (request.recorded || request.stream);
     // A node that differs from the majority replies LOADING (see Invariants::on_divergence()).
-    const auto* error = std::get_if<kv::ErrorReply>(&completion.reply.value);
     if (is_valid && (error == nullptr || kv::error_code(error->text) != "LOADING")) {
       invariants_.report(Check::kReplies, request.node,
                          fmt::format("a valid command received {}",

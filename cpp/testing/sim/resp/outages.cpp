@@ -1,0 +1,92 @@
+#include "testing/sim/resp/outages.hpp"
+
+#include <algorithm>
+#include <ranges>
+#include <utility>
+
+namespace kvcluster::sim {
+namespace {
+
+// The time in which a node learns of an outage that has ended: a round trip on the slowest link.
+constexpr Duration kLearningTime = std::chrono::seconds(1);
+
+}  // namespace
+
+void Outages::on_message(std::uint8_t leader, const raft::Configuration& members,
+                         std::uint8_t member, Instant now) {
+  std::array<Instant, 8>& heard_at = nodes_[leader].heard_at;
+  heard_at[leader] = heard_at[member] = now;
+  const Instant majority_heard_at =
+      raft::quorum_value(members, [&](NodeId voter) { return heard_at[voter.value()]; });
+  if (now - majority_heard_at > profile_.replica.raft.heartbeat_interval * 3 / 2) return;
+  for (const std::uint8_t node : {kCluster, leader, member}) on_contact(node, now);
+}
+
+void Outages::on_iteration(std::uint8_t node, bool leads_alone, Instant now) {
+  const bool led_alone = std::exchange(nodes_[node].leads_alone, leads_alone);
+  if (!leads_alone) return;
+  if (led_alone) nodes_[node].contact = now;
+  for (const std::uint8_t each : {kCluster, node}) on_contact(each, now);
+}
+
+void Outages::on_contact(std::uint8_t node, Instant now) {
+  Node& record = nodes_[node];
+  const Silence silence{std::exchange(record.contact, now), now, std::exchange(record.absence, {})};
+  if (now - silence.begin > 2 * profile_.replica.raft.heartbeat_interval)
+    record.silences.push_back(silence);
+}
+
+void Outages::on_absent(std::uint8_t node, Instant begin, Instant end) {
+  if (nodes_[node].contact <= begin) nodes_[node].absence += end - begin;
+}
+
+Duration Outages::absence_limit() const {
+  return std::max<Duration>(std::chrono::seconds(2), profile_.replica.raft.election_timeout_max);
+}
+
+bool Outages::has_failed(std::uint8_t node, Instant begin, Instant end) const {
+  return std::ranges::any_of(nodes_[node].failures,
+                             [&](Instant failure) { return begin <= failure && failure <= end; });
+}
+
+// Silences that follow each other closely count together, because a late message can interrupt a
+// silence without restoring contact.
+std::vector<Outages::Silence> Outages::silences_around(std::uint8_t node, Instant begin,
+                                                       Instant end) const {
+  std::vector<Silence> found;
+  if (nodes_[node].contact < end) found.push_back({nodes_[node].contact, end});
+  for (const Silence& silence : nodes_[node].silences | std::views::reverse) {
+    if (silence.end + kLearningTime < std::min(begin, found.empty() ? begin : found.back().begin))
+      break;
+    if (silence.begin <= end) found.push_back({silence.begin, std::min(silence.end, end)});
+  }
+  return found;
+}
+
+// A clock may be 3% fast, and contact is observed only once per heartbeat.
+bool Outages::may_exceed(Duration measured, Duration limit) const {
+  return measured + measured / 20 + profile_.replica.raft.heartbeat_interval * 3 / 2 > limit;
+}
+
+bool Outages::had_outage(std::uint8_t node, Instant begin, Instant end, Duration length) const {
+  Duration total{};
+  for (const Silence& silence : silences_around(node, begin, end))
+    total += silence.end - silence.begin;
+  return has_failed(node, begin, end) || may_exceed(total, length);
+}
+
+bool Outages::had_long_absence(std::uint8_t node, Instant begin, Instant end) const {
+  // A leader needs up to two election timeouts to notice that it has lost its majority.
+  const Duration noticing = 2 * profile_.replica.raft.election_timeout_max;
+  Duration total{};
+  for (const Silence& silence : silences_around(node, begin, end)) {
+    total += silence.end - silence.begin;
+    for (const Silence& leaderless : silences_around(kCluster, silence.begin, silence.end)) {
+      const Instant from = std::max(silence.begin, leaderless.begin + noticing);
+      total -= std::max(leaderless.end - from, Duration{});
+    }
+  }
+  return has_failed(node, begin, end) || may_exceed(total, absence_limit());
+}
+
+}  // namespace kvcluster::sim

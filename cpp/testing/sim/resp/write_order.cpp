@@ -1,0 +1,93 @@
+#include "testing/sim/resp/write_order.hpp"
+
+#include <algorithm>
+#include <chrono>
+#include <ranges>
+
+#include "base/integer.hpp"
+#include "testing/sim/workload/requests.hpp"
+
+namespace kvcluster::sim {
+namespace {
+
+constexpr BytesView kElementPrefix = "ordered:";
+// Allows for clock drift, and for long requests, which stall all simulated nodes.
+constexpr Duration kOrderTolerance = std::chrono::milliseconds(150);
+
+// Requires: `text` starts with an element.
+std::size_t element_number(BytesView text) {
+  text.remove_prefix(kElementPrefix.size());
+  return static_cast<std::size_t>(parse_integer(text.substr(0, text.find(';'))).value());
+}
+
+std::int64_t to_millis(Duration duration) { return duration / std::chrono::milliseconds(1); }
+
+}  // namespace
+
+Bytes WriteOrder::next_element(const RespClient& client, const Bytes& key) {
+  const Host& host = client.host();
+  keys_.insert(key);
+  writes_.push_back({.stream = client.stream(),
+                     .sent_at = world_.scheduler.now(),
+                     .is_upgraded = host.is_serving() && host.state().level() >= kFourthLevel});
+  return fmt::format("{}{};", kElementPrefix, writes_.size() - 1);
+}
+
+void WriteOrder::on_abandoned(const RespClient& client) {
+  std::optional<Instant> sent_at;
+  for (Write& write : writes_ | std::views::reverse) {
+    if (sent_at && write.sent_at != sent_at) break;
+    if (write.stream != client.stream()) continue;
+    sent_at = write.sent_at;
+    write.abandoned_at = world_.scheduler.now();
+  }
+}
+
+void WriteOrder::on_forwarded(BytesView request) {
+  for (std::size_t at = 0; (at = request.find(kElementPrefix, at)) != BytesView::npos; ++at)
+    writes_.at(element_number(request.substr(at))).forwarded_at = world_.scheduler.now();
+}
+
+std::optional<std::string> WriteOrder::why_forbidden(const Write& write) const {
+  if (!write.abandoned_at) return std::nullopt;
+  const Instant hang_up = *write.abandoned_at;
+  const Instant seen_at = write.stream->hang_up_arrived_at();
+  const bool is_seen = seen_at - hang_up <= kOrderTolerance;
+  const bool had_left = write.forwarded_at && *write.forwarded_at <= seen_at;
+  for (const Outages::Silence& silence : world_.outages.silences(write.stream->host().id())) {
+    if (silence.begin > hang_up) break;
+    if (write.is_upgraded && silence.end > hang_up &&
+        silence.absence > world_.outages.absence_limit() + kOrderTolerance) {
+      return fmt::format("its node was away for {} ms", to_millis(silence.absence));
+    }
+    const Duration delay = silence.end - std::max(silence.begin, write.stream->data_arrived_at());
+    if (!is_seen || delay <= Outages::kMinOutage + kOrderTolerance) continue;
+    if (!had_left) return fmt::format("an outage held it for {} ms", to_millis(delay));
+    if (write.is_upgraded && silence.end > seen_at + kOrderTolerance)
+      return fmt::format("an outage held it for {} ms on its way to the leader", to_millis(delay));
+  }
+  return std::nullopt;
+}
+
+void WriteOrder::check_lists(const Host& host) const {
+  for (const Bytes& key : keys_) {
+    const Response list{host.state().read(encode_words({"LRANGE", key, "0", "-1"}))};
+    for (std::size_t newest = 0; const kv::Reply& element : list.items()) {
+      const std::size_t number = element_number(to_text(element));
+      newest = std::max(newest, number);
+      if (number == newest) continue;
+      world_.coverage.hit(Path::kWriteOvertook);
+      const Write& write = writes_.at(number);
+      const std::optional<std::string> reason = why_forbidden(write);
+      if (!reason) continue;
+      world_.invariants.report(
+          Check::kAbandonedWrites, write.stream->host().id(),
+          fmt::format("write {} followed write {}, although {}. It was sent at {} ms and abandoned "
+                      "at {} ms",
+                      number, newest, *reason, to_millis(write.sent_at - kOrigin),
+                      to_millis(*write.abandoned_at - kOrigin)));
+    }
+  }
+}
+
+}  // namespace kvcluster::sim

@@ -1,0 +1,55 @@
+// Checks that an abandoned write does not overtake a later write of its client.
+//
+// Each client appends increasing numbers to its own list, so the list shows the order in which its
+// writes were applied. A write that its client gave up on may follow a later one only within the
+// limits of the guarantee:
+//
+// - No outage of its node has delayed it for half a second.
+// - It was on its way to the leader over a working link when the client hung up.
+// - The node could not see the hang-up, and was away for less than the absence limit.
+// - The cluster is below feature level 4. The node must then drop only the writes that it holds.
+//
+// Not thread-safe.
+#pragma once
+
+#include <deque>
+#include <memory>
+#include <optional>
+#include <set>
+#include <string>
+
+#include "testing/sim/resp/resp_client.hpp"
+
+namespace kvcluster::sim {
+
+class WriteOrder {
+ public:
+  explicit WriteOrder(World& world) : world_(world) {}
+
+  // Returns the element that the client is about to append to the list `key`.
+  [[nodiscard]] Bytes next_element(const RespClient& client, const Bytes& key);
+  // Called when the client gives up on its latest writes, before it hangs up.
+  void on_abandoned(const RespClient& client);
+  // Called when a node sends a request to the leader.
+  void on_forwarded(BytesView request);
+  // Requires: the clients have stopped.
+  void check_lists(const Host& host) const;
+
+ private:
+  struct Write {
+    std::shared_ptr<const ClientStream> stream;
+    Instant sent_at;
+    bool is_upgraded = false;  // its node had applied feature level 4
+    std::optional<Instant> abandoned_at{};
+    std::optional<Instant> forwarded_at{};  // the last time
+  };
+
+  // Returns the reason why the write must not overtake another, or nullopt if it may.
+  [[nodiscard]] std::optional<std::string> why_forbidden(const Write& write) const;
+
+  World& world_;
+  std::deque<Write> writes_;  // indexed by the number in the element
+  std::set<Bytes> keys_;
+};
+
+}  // namespace kvcluster::sim
