@@ -25,6 +25,11 @@ from tests.campaigns.compatibility.sentinel_clients import SENTINEL_CLIENTS, run
 from tests.campaigns.compatibility.size_cases import FAMILIES
 from tests.campaigns.compatibility.size_checks import size_checks
 from tests.campaigns.compatibility.sources import RESP_REPOSITORY
+from tests.campaigns.compatibility.subscriber_outages import (
+    FAULTS,
+    SUBSCRIBERS_TITLE,
+    run_subscribers,
+)
 from tests.campaigns.compatibility.suites import ClientSuite, suites
 from tests.campaigns.harness import BUILD, ROOT
 from tests.campaigns.harness.failures import FAILURES
@@ -42,6 +47,7 @@ _OWN_SUITES = {
     "haproxy": ("Applications behind HAProxy", list(APPLICATIONS)),
     "sentinel": ("Sentinel clients that read from replicas", list(SENTINEL_CLIENTS)),
     "cluster": ("Redis Cluster clients", list(CLUSTER_CLIENTS)),
+    "subscribers": (SUBSCRIBERS_TITLE, list(FAULTS)),
     "juicefs": (JUICEFS_TITLE, list(JUICEFS_MODES)),
     "agents": ("Agent frameworks while leaders are killed", list(FRAMEWORKS)),
     "migration": ("Migration from Redis and back", list(SOURCES)),
@@ -79,7 +85,7 @@ def _parse_arguments() -> argparse.Namespace:
     )
     trial = parser.add_argument_group(f"trial runs of {', '.join(_OWN_SUITES)} (no page update)")
     trial.add_argument("--scale", type=float, default=1.0, help="fraction of the full size")
-    trial.add_argument("--part", help="run one command family, library, application or source")
+    trial.add_argument("--part", help="run one command family, library, program, fault or source")
     trial.add_argument("--on-redis", action="store_true", help="test Redis instead of a cluster")
     arguments = parser.parse_args()
     arguments.is_trial = arguments.scale != 1 or arguments.part or arguments.on_redis
@@ -119,6 +125,8 @@ def _run(name: str, arguments: argparse.Namespace) -> Section:
     if name in _OWN_SUITES:
         title, parts = _OWN_SUITES[name]
         selected = [arguments.part] if arguments.part else parts
+        if name == "subscribers":
+            return run_subscribers(selected, _WORK_DIR, _log)
         units = [_run_own_part(name, part, arguments) for part in selected]
         return Section(title, "-", units, f"Tested: {', '.join(selected)}.")
     _log(f"fetching {name}")

@@ -12,7 +12,7 @@ from pathlib import Path
 from tests.campaigns.compatibility.load_balancer import cluster_backends, run_rounds
 from tests.campaigns.compatibility.outcomes import PartResult
 from tests.campaigns.compatibility.runner import Log
-from tests.campaigns.harness.packages import command_for, go
+from tests.campaigns.harness.packages import command_for
 
 _PROGRAMS = Path(__file__).resolve().parent / "cluster"
 
@@ -25,12 +25,7 @@ CLUSTER_CLIENTS = {
 
 
 def run_cluster_client(name: str, work_dir: Path, log: Log) -> PartResult:
-    source = _PROGRAMS / CLUSTER_CLIENTS[name]
-    if source.suffix == ".go":
-        program = [str(work_dir / f"cluster-{name}")]
-        go(work_dir, source.parent, "build", "-o", *program)
-    else:
-        program = command_for(source)
+    program = command_for(_PROGRAMS / CLUSTER_CLIENTS[name])
     with cluster_backends({"cluster-enabled": True}) as (ports, take_down):
         command = [*program, *map(str, ports)]
         return run_rounds(name, command, take_down, work_dir / f"cluster-{name}.log", log)

@@ -12,6 +12,7 @@ from tests.campaigns.harness.commands import python, run
 NODE_DIR = BUILD / "campaigns" / "node"
 NPM_INSTALL = ("install", "--no-package-lock", "--ignore-scripts", "--no-audit", "--no-fund")
 _JAVA_DIR = BUILD / "campaigns" / "java"
+_GO_DIR = BUILD / "campaigns" / "go"
 _HERE = Path(__file__).resolve().parent
 _TIMEOUT_SECONDS = 3600
 
@@ -26,13 +27,16 @@ def tool(name: str, *arguments: object, cwd: Path | None = None) -> str:
 def command_for(program: Path, *python_paths: Path) -> list[str]:
     """Returns the command that runs a source file, after installing the libraries of its language.
 
-    package.json and pom.xml list the libraries. Those of Ruby and PHP come from Debian.
+    package.json, pom.xml and a Go program's go.mod list the libraries. Those of Ruby and PHP come
+    from Debian.
     """
     match program.suffix:
         case ".mjs":
             return ["node", str(_install_node(program.parent) / program.name)]
         case ".java":
             return ["java", "-cp", _compile_java(program.parent), program.stem]
+        case ".go":
+            return [str(_build_go(program.parent))]
         case ".py":
             return [*python(*python_paths), str(program)]
     return [{".rb": "ruby", ".php": "php"}[program.suffix], str(program)]
@@ -56,6 +60,13 @@ def _compile_java(sources: Path) -> str:
     tool("mvn", "--batch-mode", *options, "dependency:copy-dependencies", cwd=_HERE)
     tool("javac", "-cp", f"{jars}/*", "-d", classes, *sources.glob("*.java"))
     return f"{classes}:{jars}/*"
+
+
+def _build_go(module: Path) -> Path:
+    """Returns the program."""
+    program = _GO_DIR / module.parent.name / module.name
+    go(_GO_DIR, module, "build", "-o", program)
+    return program
 
 
 def install_python(directory: Path, *requirements: str) -> Path:

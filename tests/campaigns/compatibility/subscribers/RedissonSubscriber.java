@@ -1,0 +1,15 @@
+import org.redisson.Redisson;
+import org.redisson.client.codec.StringCodec;
+import org.redisson.config.Config;
+
+public final class RedissonSubscriber {
+  public static void main(String[] arguments) throws InterruptedException {
+    var config = new Config();
+    config.useSingleServer().setAddress("redis://127.0.0.1:" + arguments[0]);
+    // The default codec reads only the messages that Redisson has published.
+    Redisson.create(config)
+        .getTopic("news", StringCodec.INSTANCE)
+        .addListener(String.class, (channel, message) -> System.out.println(message));
+    Thread.currentThread().join();
+  }
+}
