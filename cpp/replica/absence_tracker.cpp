@@ -96,7 +96,8 @@ void AbsenceTracker::advance(bool is_tick) {
   const Instant majority_before = majority_heard_at_;
   measure_service();
 
-  const bool is_due = context_.now >= next_report_ && (is_tick || !context_.core.ready());
+  const bool is_due = next_report_ == Instant::min() ||
+                      (context_.now >= next_report_ && (is_tick || !context_.core.ready()));
   if (is_due) {
     next_report_ = context_.now + context_.options.raft.heartbeat_interval / 2;
     // A leader that was paused reads old replies, which do not show that it still leads.
@@ -121,7 +122,9 @@ void AbsenceTracker::advance(bool is_tick) {
 void AbsenceTracker::on_ack(NodeId from, const ContactAck& ack) {
   const auto found = members_.find(from);
   if (found == members_.end() || ack != ContactAck{term_, found->second.sequence}) return;
-  found->second.needs_ack = false;
+  // The members must learn at once that an outage has ended. They would otherwise take it for an
+  // absence if this leader committed a write and then failed.
+  if (std::exchange(found->second.needs_ack, false)) next_report_ = Instant::min();
   found->second.absence = {};
 }
 
