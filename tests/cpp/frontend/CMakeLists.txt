@@ -20,6 +20,7 @@ kv_test(frontend
     key_pushes_test.cpp
     key_waits_test.cpp
     loading_test.cpp
+    outage_test.cpp
     password_history_test.cpp
     presence_test.cpp
     pubsub_test.cpp
@@ -35,6 +36,7 @@ kv_test(frontend
     topology_test.cpp
     tracking_test.cpp
     transaction_test.cpp
+    unavailable_node_test.cpp
     users_test.cpp
     wait_test.cpp
     watches_test.cpp

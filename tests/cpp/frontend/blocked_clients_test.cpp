@@ -176,9 +176,11 @@ TEST_F(BlockedClients, ManyPopsAreSettledInSeveralEntries) {
     ASSERT_TRUE(ledger.add(Index(10 + i)));
     ledger.settle({Index(10 + i)});
   }
-  ledger.poll(view.time);
-  ledger.complete(
-      {.id = batch.items().back().id, .index = {}, .reply = kv::Reply::integer(INT32_MAX)});
+  for (const std::int64_t result : {0, INT32_MAX}) {  // of the read, and of the first settlement
+    ledger.poll(view.time);
+    ledger.complete(
+        {.id = batch.items().back().id, .index = {}, .reply = kv::Reply::integer(result)});
+  }
   EXPECT_EQ(ledger.size(), 1U);
 }
 

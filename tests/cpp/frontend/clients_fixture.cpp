@@ -25,6 +25,7 @@ class TestSocket final : public Socket {
   [[nodiscard]] wire::OutputBuffer& output() override { return client_.output; }
   void schedule_flush() override { client_.is_flush_due = true; }
   [[nodiscard]] bool has_hung_up() const override { return client_.has_hung_up; }
+  [[nodiscard]] Duration age() const override { return client_.age; }
   void close_after_flush() override { client_.is_closing = client_.is_flush_due = true; }
   void set_flow(Flow flow) override {
     client_.flow = flow;
@@ -84,6 +85,17 @@ ClientsTest::ClientsTest() {
 TestClient& ClientsTest::connect(std::string source) {
   TestClient& client = all_clients.emplace_back();
   client.source = std::move(source);
+  return accept(client);
+}
+
+TestClient& ClientsTest::accept_queued(Duration age, bool has_hung_up) {
+  TestClient& client = all_clients.emplace_back();
+  client.age = age;
+  client.has_hung_up = has_hung_up;
+  return accept(client);
+}
+
+TestClient& ClientsTest::accept(TestClient& client) {
   client.id = all_clients.size();
   EXPECT_EQ(clients.accept(std::make_unique<TestSocket>(client, clients.memory_total())),
             client.id);

@@ -24,6 +24,7 @@ struct TestClient {
   bool is_open = true;
   bool reads = true;  // if false, the output stays in the node
   bool has_hung_up = false;
+  Duration age{};                // when the node accepts the connection
   std::size_t buffer_bytes = 0;  // the memory that the socket reports
   Bytes input;                   // not yet consumed by the node
   wire::OutputBuffer output;
@@ -55,6 +56,8 @@ class ClientsTest : public ::testing::Test, node::EventLog, kv::ChangeObserver {
 
   // The client's address is `source`, and its port is its connection ID.
   TestClient& connect(std::string source = "a");
+  // Accepts a connection that has waited in the kernel's queue for `age`.
+  TestClient& accept_queued(Duration age, bool has_hung_up);
   // Connects, runs `commands` and discards the replies.
   TestClient& connect_with(BytesView commands);
   void disconnect(TestClient& client);
@@ -93,6 +96,7 @@ class ClientsTest : public ::testing::Test, node::EventLog, kv::ChangeObserver {
   Clients clients{view, *this};
 
  private:
+  TestClient& accept(TestClient& client);
   void execute(const Request& request);
   void flush(TestClient& client);
 

@@ -356,7 +356,7 @@ TEST_F(FrontendTest, BootstrappingNodeReturnsLoading) {
   view.reason = "node 2 has not been heard from";
   EXPECT_EQ(call({"GET", "k"}),
             "-LOADING node 1 is bootstrapping: node 2 has not been heard from\r\n");
-  EXPECT_EQ(call({"PING"}), "+PONG\r\n");
+  EXPECT_TRUE(call({"PING"}).starts_with("-LOADING "));
   EXPECT_TRUE(requests().empty());
 }
 

@@ -81,6 +81,7 @@ TEST_F(ConnectionCommands, InvalidOptionsLeaveTrackingOff) {
           {"CLIENT TRACKING ON REDIRECT 2", "-ERR The client ID ... does not exist"},
           {"CLIENT TRACKINGINFO", "[flags [off] redirect :-1 prefixes []]"}});
   view.ring = nullptr;
+  choose_node();
   expect("CLIENT TRACKING ON", "-TRYAGAIN ...");
 }
 

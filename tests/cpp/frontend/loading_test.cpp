@@ -14,6 +14,7 @@ constexpr BytesView kWrites[] = {"INCR n\r\n",
                                  "CONFIG SET session-timeout 100\r\n"};
 
 TEST_F(FrontendLoading, WriteThatWaitedBehindLoadingIsNotSubmitted) {
+  choose_node();
   for (const BytesView first : {"SUBSCRIBE c\r\n", "AUTH default x\r\n", "WATCH k\r\n",
                                 "BLPOP other 0\r\n", "WAIT 1 0\r\n"}) {
     for (const BytesView write : kWrites) {
@@ -40,6 +41,7 @@ TEST_F(FrontendLoading, PipelineOutlastsStartupAndNextPipelineIsServed) {
 }
 
 TEST_F(FrontendLoading, StoppingNodeDoesNotSendLoadingAfterWrite) {
+  choose_node();
   for (const BytesView write : kWrites) {
     for (const BytesView next : {"GET k\r\n", "INCR n\r\n", "SUBSCRIBE c\r\n", "WATCH k\r\n",
                                  "SAVE\r\n", "MULTI\r\nGET k\r\nEXEC\r\n"}) {

@@ -104,6 +104,8 @@ class FrontendTest : public ::testing::Test {
     resume();
     return received();
   }
+  // Commands such as WATCH and AUTH then fail with LOADING, instead of closing the connection.
+  void choose_node() { EXPECT_EQ(call({"READONLY"}), "+OK\r\n"); }
 
   FakeNodeView view;
 

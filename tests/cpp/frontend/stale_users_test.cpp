@@ -329,7 +329,25 @@ TEST_F(StaleUsers, LoginUsesCurrentCredentialsEvenOnLeader) {
 }
 
 TEST_F(StaleUsers, LoginFailsOnNodeThatLagsBehindItsLeader) {
+  choose_node();
   EXPECT_TRUE(fail_catch_up({"AUTH", "default", "x"}).starts_with("-LOADING "));
+}
+
+TEST_F(StaleUsers, LoginThatCannotCatchUpClosesARedisClient) {
+  EXPECT_EQ(fail_catch_up({"AUTH", "default", "x"}), "");
+  EXPECT_TRUE(connection().client().is_closing());
+}
+
+TEST_F(StaleUsers, LoginOfARedisClientWaitsThroughAnOutageAndThenCloses) {
+  apply_rules("bob", {"on", password_rule, "+@all", "~*"});
+  view.set_leader(0);
+  EXPECT_EQ(fail_catch_up({"AUTH", "bob", "secret"}), "");
+  EXPECT_TRUE(connection().waits_through_outage());
+  EXPECT_FALSE(connection().client().is_closing());
+  fail(only_request().id, Outcome::kNoLeader);
+  resume();
+  EXPECT_EQ(received(), "");
+  EXPECT_TRUE(connection().client().is_closing());
 }
 
 TEST_F(StaleUsers, NodeWithoutLeaderWaitsOnceAndThenAcceptsOnlyItsOwnPassword) {
@@ -337,12 +355,8 @@ TEST_F(StaleUsers, NodeWithoutLeaderWaitsOnceAndThenAcceptsOnlyItsOwnPassword) {
   apply_rules("bob", {"on", password_rule, "+@all", "~*"});
   apply_rules("default", {password_rule});
   view.set_leader(0);
-  EXPECT_EQ(fail_catch_up({"AUTH", "bob", "secret"}), "");
-  EXPECT_TRUE(connection().waits_through_outage());
-  fail(only_request().id, Outcome::kNoLeader);
-  resume();
-  EXPECT_TRUE(received().starts_with("-LOADING no leader"));
   EXPECT_EQ(call({"KV.HELLO"}), "+OK\r\n");
+  EXPECT_TRUE(fail_catch_up({"AUTH", "bob", "secret"}).starts_with("-CLUSTERDOWN no leader"));
   EXPECT_TRUE(
       call({"HELLO", "2", "AUTH", "default", "secret"}).starts_with("-CLUSTERDOWN no leader"));
   EXPECT_TRUE(call({"PING"}).starts_with("-NOAUTH "));
@@ -372,7 +386,7 @@ TEST_F(StaleUsers, BootstrappingNodeAuthenticatesLocally) {
   view.node_options.password = "secret";
   view.node_status.phase = node::Phase::kBootstrapping;
   EXPECT_EQ(call({"AUTH", "secret"}), "+OK\r\n");
-  EXPECT_EQ(call({"PING"}), "+PONG\r\n");
+  EXPECT_EQ(call({"SELECT", "0"}), "+OK\r\n");
   EXPECT_TRUE(call({"GET", "k"}).starts_with("-LOADING "));
   EXPECT_TRUE(requests().empty());
 }

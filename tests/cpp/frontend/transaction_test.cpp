@@ -243,6 +243,7 @@ TEST_F(TransactionTest, ReadsAfterWatchAreLinearizable) {
 }
 
 TEST_F(TransactionTest, FailedWatchAbortsPipelinedTransaction) {
+  choose_node();
   view.set_leader(0);
   for (const Bytes exec : {"EXEC\r\n", "KV.ONCE c 1 EXEC\r\n"}) {
     send_bytes("WATCH a\r\nMULTI\r\nSET a 1\r\n" + exec);
@@ -254,6 +255,7 @@ TEST_F(TransactionTest, FailedWatchAbortsPipelinedTransaction) {
 }
 
 TEST_F(TransactionTest, FailedWatchLastsUntilKeysAreUnwatched) {
+  choose_node();
   for (const BytesView commands :
        {"UNWATCH\r\n", "MULTI\r\nDISCARD\r\n", "MULTI\r\nEXEC\r\n", "RESET\r\n"}) {
     send({"WATCH", "a"});
@@ -266,6 +268,7 @@ TEST_F(TransactionTest, FailedWatchLastsUntilKeysAreUnwatched) {
 }
 
 TEST_F(TransactionTest, FailedWatchOutlastsSuccessfulWatchAndQueuedUnwatch) {
+  choose_node();
   send({"WATCH", "a"});
   fail(only_request().id, Outcome::kNoLeader);
   send({"WATCH", "a"});

@@ -1,5 +1,6 @@
 kv_test(replica
   SOURCES
+    absence_test.cpp
     backlog_test.cpp dry_run_queue_test.cpp
     bootstrap_test.cpp
     change_ring_test.cpp
@@ -14,9 +15,11 @@ kv_test(replica
     in_doubt_test.cpp
     invalid_message_test.cpp
     last_commands_test.cpp
+    late_writes_test.cpp
     log_frames_test.cpp
     order_test.cpp
     sequencer_test.cpp
+    service_state_test.cpp
     pending_writes_test.cpp
     pipelines_test.cpp
     purge_schedule_test.cpp

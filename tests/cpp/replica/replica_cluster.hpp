@@ -1,5 +1,5 @@
 // A deterministic test cluster of real replicas with a simulated clock, network and disks. Tests
-// can crash nodes, partition them and stall their disks.
+// can crash, pause and partition nodes, and stall their disks.
 #pragma once
 
 #include <gtest/gtest.h>
@@ -64,11 +64,11 @@ class ReplicaCluster {
     for (;;) {
       Instant next = end;
       for (auto& [id, node] : nodes_) {
-        if (node.replica) next = std::min(next, std::max(node.deadline, now_ + Duration(100)));
+        if (is_running(id)) next = std::min(next, std::max(node.deadline, now_ + Duration(100)));
       }
       now_ = next;
       for (auto& [id, node] : nodes_) {
-        if (node.replica && node.deadline <= now_) iterate(id);
+        if (is_running(id) && node.deadline <= now_) iterate(id);
       }
       run_until_idle();
       if (now_ >= end) return;
@@ -79,7 +79,7 @@ class ReplicaCluster {
     now_ += delay;
     deliver();
     for (auto& [id, node] : nodes_) {
-      if (!node.replica) continue;
+      if (!is_running(id)) continue;
       do {
         iterate(id);
       } while (complete_disk_writes(id, node));
@@ -91,7 +91,7 @@ class ReplicaCluster {
   std::uint64_t wait_for_leader() {
     for (int i = 0; i < 500; ++i) {
       for (auto& [id, node] : nodes_) {
-        if (node.replica && !isolated_.contains(id) && node.replica->is_leader()) return id;
+        if (is_running(id) && !isolated_.contains(id) && node.replica->is_leader()) return id;
       }
       run_ms(10);
     }
@@ -203,6 +203,30 @@ class ReplicaCluster {
     at(b).peer_lost(now_, NodeId(a));
     connect(a, b);
   }
+  // Keeps the messages to and from `id` in their sockets until resume() is called.
+  void delay_messages(std::uint64_t id) { delayed_.insert(id); }
+  // Like delay_messages(), but the node does not run either.
+  void pause(std::uint64_t id) {
+    delay_messages(id);
+    paused_.insert(id);
+  }
+  void resume(std::uint64_t id) {
+    delayed_.erase(id);
+    paused_.erase(id);
+  }
+  // Blocks the event loop of `id` as a long request does, which the node announces to its peers.
+  void run_long_request(std::uint64_t id, std::uint32_t ms) {
+    pause(id);
+    for (std::uint32_t elapsed = 0; elapsed < ms; elapsed += 25) {
+      for (const NodeId peer : at(id).peers_awaiting_heartbeats()) {
+        EXPECT_TRUE(at(peer.value()).receive(now_, NodeId(id), Busy{elapsed}));
+        iterate(peer.value());
+      }
+      run_ms(25);
+    }
+    at(id).resumed(now_, std::chrono::milliseconds(ms));
+    resume(id);
+  }
   // Stalls disk writes on `id` until release_disk() is called.
   void hold_disk(std::uint64_t id) { held_disks_.insert(id); }
   void release_disk(std::uint64_t id) { held_disks_.erase(id); }
@@ -233,7 +257,7 @@ class ReplicaCluster {
   // Delivers the messages in flight and runs one iteration on each receiver.
   void deliver() {
     std::set<std::uint64_t> active;
-    for (Packet& packet : std::exchange(network_, {})) {
+    for (Packet& packet : take_deliverable()) {
       if (!nodes_.at(packet.to).replica || is_partitioned(packet.from, packet.to)) continue;
       EXPECT_TRUE(nodes_.at(packet.to).replica->receive(now_, NodeId(packet.from),
                                                         std::move(packet.message)));
@@ -310,6 +334,15 @@ class ReplicaCluster {
     PeerMessage message;
   };
 
+  bool is_running(std::uint64_t id) const { return nodes_.at(id).replica && !paused_.contains(id); }
+  std::deque<Packet> take_deliverable() {
+    std::deque<Packet> packets;
+    for (Packet& packet : std::exchange(network_, {})) {
+      const bool is_delayed = delayed_.contains(packet.from) || delayed_.contains(packet.to);
+      (is_delayed ? network_ : packets).push_back(std::move(packet));
+    }
+    return packets;
+  }
   bool is_partitioned(std::uint64_t a, std::uint64_t b) const {
     return isolated_.contains(a) || isolated_.contains(b);
   }
@@ -325,8 +358,7 @@ class ReplicaCluster {
   void run_until_idle() {
     for (int steps = 0; steps < 10'000; ++steps) {
       std::set<std::uint64_t> active;
-      std::deque<Packet> packets = std::exchange(network_, {});
-      for (Packet& packet : packets) {
+      for (Packet& packet : take_deliverable()) {
         Node& node = nodes_.at(packet.to);
         if (!node.replica || is_partitioned(packet.from, packet.to)) continue;
         EXPECT_TRUE(node.replica->receive(now_, NodeId(packet.from), std::move(packet.message)));
@@ -342,7 +374,7 @@ class ReplicaCluster {
   }
   // Returns true if a write has completed.
   bool complete_disk_writes(std::uint64_t id, Node& node) {
-    if (!node.replica || node.in_flight.empty() || held_disks_.contains(id)) return false;
+    if (!is_running(id) || node.in_flight.empty() || held_disks_.contains(id)) return false;
     for (const raft::PersistBatch& batch : std::exchange(node.in_flight, {}))
       node.replica->persisted(now_, write(node, batch));
     return true;
@@ -365,6 +397,8 @@ class ReplicaCluster {
   std::map<std::uint64_t, Node> nodes_;
   std::deque<Packet> network_;
   std::set<std::uint64_t> isolated_;
+  std::set<std::uint64_t> delayed_;
+  std::set<std::uint64_t> paused_;
   std::set<std::uint64_t> held_disks_;
   std::set<std::uint64_t> held_applies_;
   std::set<std::uint64_t> forwards_blocked_;

@@ -86,6 +86,21 @@ TEST(PeerFrame, CompatibleWithFeatureLevel1) {
   EXPECT_EQ(count, 46U);
 }
 
+TEST(PeerFrame, ContactMessagesHaveAFixedEncoding) {
+  const Bytes frame = build_frame(
+      {replica::ContactReport{Term(1), 2, Duration(3), 4, 5}, replica::ContactAck{Term(6), 7}});
+  EXPECT_EQ(frame, wrap_in_frame(Bytes{37, 1, 2, 3, 4, 5, 38, 6, 7}));
+}
+
+TEST(PeerFrame, RejectsContactReportWithTimeOutOfRange) {
+  using replica::ContactReport;
+  for (const ContactReport& report :
+       {ContactReport{.absence = Duration::max()}, ContactReport{.served_until = UINT64_MAX},
+        ContactReport{.served_before_term = UINT64_MAX}}) {
+    EXPECT_FALSE(decode(build_frame({report})));
+  }
+}
+
 TEST(PeerFrame, BatchRoundTrip) {
   for (std::uint64_t seed = 1; seed <= 50; ++seed) {
     RandomPeerMessage random(seed);

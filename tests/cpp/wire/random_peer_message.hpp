@@ -11,7 +11,7 @@
 
 namespace kvcluster::wire {
 
-inline constexpr std::uint64_t kMessageKinds = 24;
+inline constexpr std::uint64_t kMessageKinds = 26;
 
 class RandomPeerMessage {
  public:
@@ -82,6 +82,11 @@ class RandomPeerMessage {
         return replica::ConnectionForward{{number(), slice(), Term(number())}, number()};
       case 22:
         return replica::ExecutionReport{number(), Duration(random_.below(1U << 30U))};
+      case 23:
+        return replica::ContactReport{Term(number()), number(), Duration(random_.below(1U << 30U)),
+                                      number() >> 12U, number() >> 12U};
+      case 24:
+        return replica::ContactAck{Term(number()), number()};
       default:
         return replica::GenesisOffer{genesis(), entry_id(), configuration()};
     }

@@ -1,0 +1,208 @@
+// What an outage or an absence does to connections and to their unconfirmed pops.
+#include <algorithm>
+
+#include "frontend/clients_fixture.hpp"
+
+namespace kvcluster::frontend {
+namespace {
+
+using std::chrono::milliseconds;
+using std::chrono::seconds;
+
+class Outage : public ClientsTest {
+ protected:
+  // These two pass three seconds, in which the node does not run.
+  void pause() {
+    view.time += seconds(3);
+    view.service_state.check(view.time);
+  }
+  void be_away() {
+    pause();
+    view.service_state.on_long_absence(view.time, seconds(3));
+    view.service_state.check(view.time);
+  }
+  // Leaves the command in the socket.
+  static void send(TestClient& client, BytesView command) {
+    client.input.append(command).push_back('\n');
+    client.is_input_due = true;
+  }
+};
+
+TEST_F(Outage, UnreadInputRunsUnlessItsClientHasHungUp) {
+  TestClient& gone = connect();
+  TestClient& waiting = connect();
+  send(gone, "APPEND k a");
+  send(waiting, "APPEND k b");
+  gone.has_hung_up = true;
+  pause();
+  EXPECT_EQ(call("GET k"), "b");
+  EXPECT_TRUE(waiting.is_open);
+}
+
+TEST_F(Outage, HangUpInTheAcceptQueueCountsOnlyIfItIsOld) {
+  pause();
+  advance(milliseconds(100));
+  send(accept_queued(seconds(2), /*has_hung_up=*/true), "APPEND k a");
+  send(accept_queued(seconds(2), /*has_hung_up=*/false), "APPEND k b");
+  send(accept_queued(milliseconds(50), /*has_hung_up=*/true), "APPEND k c");
+  EXPECT_EQ(call("GET k"), "bc");
+}
+
+TEST_F(Outage, LongAbsenceClosesOldConnectionsWithoutRunningTheirInput) {
+  TestClient& idle = connect();
+  send(connect_with("KV.UNWATCH"), "APPEND k a");
+  send(connect(), "APPEND k b");
+  be_away();
+  advance(milliseconds(100));
+  send(accept_queued(seconds(2), /*has_hung_up=*/false), "APPEND k c");
+  send(accept_queued(milliseconds(50), /*has_hung_up=*/false), "APPEND k d");
+  EXPECT_EQ(call("GET k"), "d");
+  EXPECT_FALSE(idle.is_open);
+  EXPECT_EQ(std::ranges::count_if(all_clients, &TestClient::is_open), 1);
+}
+
+// A client that does not read, or that has vanished, keeps its socket open.
+TEST_F(Outage, LongAbsenceAbandonsPendingWritesAtOnce) {
+  holds_requests = true;
+  TestClient& client = connect_with("SET k v");
+  client.reads = false;
+  be_away();
+  run();
+  EXPECT_EQ(clients.client_wait(client.id), replica::ClientWait::kHungUp);
+  client.reads = true;
+  release();
+  EXPECT_EQ(replies(client), "");
+  EXPECT_FALSE(client.is_open);
+}
+
+TEST_F(Outage, ListenerOutlastsALongAbsenceUntilItsFirstWrite) {
+  for (const char* listen : {"SUBSCRIBE c", "KV.WATCH p", "CLIENT TRACKING ON"}) {
+    TestClient& listener = connect_with(std::string("HELLO 3; ") + listen);
+    TestClient& writer = connect_with(std::string("HELLO 3; SET k v; ") + listen);
+    be_away();
+    advance(milliseconds(1));
+    EXPECT_FALSE(writer.is_open) << listen;
+    EXPECT_THAT(call(listener, "GET k"), ::testing::EndsWith("v")) << listen;
+    call(listener, "MULTI; SET k old; EXEC");
+    EXPECT_FALSE(listener.is_open) << listen;
+    EXPECT_EQ(call("GET k"), "v") << listen;
+  }
+}
+
+// The worker has just received a job, and the requests of the node are held.
+class UnconfirmedPop : public Outage {
+ protected:
+  UnconfirmedPop() {
+    EXPECT_EQ(call(worker, "RPUSH jobs x; BLPOP jobs 0"), "1 [jobs x]");
+    holds_requests = true;
+  }
+
+  // Runs for a second in which every request fails. The leader is not suspected.
+  void lose_majority() {
+    view.has_contact = false;
+    for (int i = 0; i < 10; ++i) {
+      advance(milliseconds(100));
+      view.service_state.check(view.time);
+      while (!held.empty()) complete(Outcome::kNoLeader);
+    }
+  }
+  std::string jobs_after_recovery() {
+    view.node_status.phase = node::Phase::kServing;
+    view.set_leader(1);
+    view.has_contact = true;
+    release();
+    for (int i = 0; i < 3; ++i) advance(PopLedger::kConfirmDelay);
+    EXPECT_EQ(clients.parts().pops.size(), 0U);
+    return call("LRANGE jobs 0 -1");
+  }
+  [[nodiscard]] bool holds_write() const { return std::ranges::any_of(held, &Request::is_write); }
+
+  TestClient& worker = connect();
+};
+
+TEST_F(UnconfirmedPop, IsConfirmedAfterAnOutageThatFailedNoClient) {
+  lose_majority();
+  EXPECT_EQ(jobs_after_recovery(), "[]");
+  EXPECT_EQ(call(worker, "SET done 1"), "OK");
+}
+
+TEST_F(UnconfirmedPop, IsReturnedIfTheNodeCannotServe) {
+  view.set_leader(0);
+  lose_majority();
+  advance(options.leader_wait);
+  EXPECT_FALSE(worker.is_open);
+  EXPECT_EQ(jobs_after_recovery(), "[x]");
+}
+
+TEST_F(UnconfirmedPop, IsReturnedIfTheWorkerLeftBeforeTheNodeGaveUp) {
+  lose_majority();
+  disconnect(worker);
+  view.node_status.phase = node::Phase::kFenced;
+  run();
+  EXPECT_EQ(jobs_after_recovery(), "[x]");
+}
+
+TEST_F(UnconfirmedPop, IsReturnedAfterALongAbsence) {
+  be_away();
+  run();
+  EXPECT_FALSE(worker.is_open);
+  EXPECT_EQ(jobs_after_recovery(), "[x]");
+}
+
+TEST_F(UnconfirmedPop, IsReturnedIfAnOutageFailsAWriteOnAnotherConnection) {
+  for (const Outcome outcome : {Outcome::kNoLeader, Outcome::kUncertain}) {
+    TestClient& popper = outcome == Outcome::kNoLeader ? worker : connect_with("BLPOP jobs 0");
+    holds_requests = true;
+    lose_majority();
+    connect_with("SET done 1");
+    while (!held.empty()) complete(outcome);
+    EXPECT_EQ(jobs_after_recovery(), "[x]");
+    EXPECT_FALSE(popper.is_open);
+  }
+}
+
+TEST_F(UnconfirmedPop, IsNotReturnedIfTheWriteOfAnotherClientIsDropped) {
+  lose_majority();
+  connect_with("SET k v").has_hung_up = true;
+  while (!held.empty()) complete(Outcome::kNoLeader);
+  EXPECT_EQ(jobs_after_recovery(), "[]");
+  EXPECT_TRUE(worker.is_open);
+}
+
+TEST_F(UnconfirmedPop, NoWriteSucceedsAfterItsReturn) {
+  EXPECT_EQ(call(worker, "KV.UNWATCH; SET done 1"), "0");
+  view.node_status.phase = node::Phase::kFenced;
+  run();
+  complete(Outcome::kNoLeader);  // the confirmation that precedes the write
+  std::ranges::reverse(held);    // the write follows the return
+  EXPECT_EQ(jobs_after_recovery(), "[x]");
+  EXPECT_THAT(call(worker, "SET later 1"), ::testing::MatchesRegex("-UNCERTAIN[^\n]*"));
+  EXPECT_FALSE(worker.is_open);
+  EXPECT_EQ(call("EXISTS later"), "0");
+}
+
+TEST_F(UnconfirmedPop, TimedConfirmationWaitsForARead) {
+  advance(PopLedger::kConfirmDelay);
+  advance(seconds(1));
+  EXPECT_FALSE(holds_write());
+  complete(Outcome::kReplied, kv::Reply::integer(0));
+  run();
+  EXPECT_TRUE(holds_write());
+
+  complete(Outcome::kNoLeader);
+  advance(PopLedger::kConfirmDelay);
+  EXPECT_EQ(held.size(), 1U);
+  EXPECT_FALSE(holds_write());
+}
+
+TEST_F(UnconfirmedPop, ReadUnderALeaseConfirmsNothing) {
+  view.has_contact = false;
+  release();
+  const Index applied = state.applied();
+  for (int i = 0; i < 3; ++i) advance(PopLedger::kConfirmDelay);
+  EXPECT_EQ(state.applied(), applied);
+  EXPECT_EQ(jobs_after_recovery(), "[]");
+}
+
+}  // namespace
+}  // namespace kvcluster::frontend

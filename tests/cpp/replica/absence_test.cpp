@@ -1,0 +1,203 @@
+// Which silences count as an outage or as a long absence of a member.
+#include <gtest/gtest.h>
+
+#include "replica/replica_cluster.hpp"
+
+namespace kvcluster::replica {
+namespace {
+
+using Ids = std::vector<std::uint64_t>;
+
+// Node 1 is the first leader.
+class Absences : public ReplicaCluster {
+ public:
+  explicit Absences(std::uint64_t size = 3, FeatureLevel level = kSupportedLevels.newest)
+      : ReplicaCluster(size, true, 0, Options{}.max_reply_bytes, level), size_(size) {
+    make_leader(1);
+    run_ms(10'000);  // no absence is longer than the node's uptime
+  }
+
+  void pause_for_ms(const Ids& ids, std::int64_t ms) {
+    for (const std::uint64_t id : ids) pause(id);
+    run_ms(ms);
+    for (const std::uint64_t id : ids) resume(id);
+    run_ms(1000);
+  }
+  Ids restarted() {
+    return select(
+        [](const ServiceState& each) { return each.long_absence_ended_at() != Instant::min(); });
+  }
+  Ids had_outage() {
+    return select([this](const ServiceState& each) { return each.outage_ended_at() > began_at_; });
+  }
+  double absence_s(std::uint64_t id) {
+    return std::chrono::duration<double>(at(id).service().long_absence()).count();
+  }
+
+ private:
+  Ids select(const std::function<bool(const ServiceState&)>& predicate) {
+    Ids ids;
+    for (std::uint64_t id = 1; id <= size_; ++id) {
+      if (predicate(at(id).service())) ids.push_back(id);
+    }
+    return ids;
+  }
+
+  std::uint64_t size_;
+  Instant began_at_ = now() + std::chrono::seconds(5);
+};
+
+TEST(Absence, ShortSilenceIsNoOutage) {
+  Absences cluster;
+  cluster.pause_for_ms({2}, 400);
+  EXPECT_EQ(cluster.had_outage(), Ids{});
+}
+
+TEST(Absence, ShortAbsencesDoNotAddUp) {
+  Absences cluster;
+  for (int i = 0; i < 3; ++i) cluster.pause_for_ms({2}, 1800);
+  EXPECT_EQ(cluster.had_outage(), Ids{2});
+  EXPECT_EQ(cluster.restarted(), Ids{});
+}
+
+TEST(Absence, PausedFollowerLearnsOfItsAbsenceOnce) {
+  Absences cluster;
+  cluster.pause_for_ms({2}, 2200);
+  EXPECT_EQ(cluster.restarted(), Ids{2});
+  EXPECT_NEAR(cluster.absence_s(2), 2.2, 0.1);
+  const Instant ended_at = cluster.at(2).service().long_absence_ended_at();
+  EXPECT_EQ(cluster.call(2, {"INCR", "n"}).reply, kv::Reply::integer(1));
+  cluster.pause_for_ms({2}, 1000);
+  EXPECT_EQ(cluster.at(2).service().long_absence_ended_at(), ended_at);
+}
+
+TEST(Absence, PausedLeaderLearnsOfItsAbsenceFromItsSuccessor) {
+  Absences cluster;
+  cluster.pause_for_ms({1}, 3000);
+  EXPECT_EQ(cluster.restarted(), Ids{1});
+}
+
+TEST(Absence, MinorityOfFiveNodesIsAway) {
+  Absences cluster(5);
+  cluster.pause_for_ms({1, 4}, 3000);
+  EXPECT_EQ(cluster.restarted(), (Ids{1, 4}));
+}
+
+TEST(Absence, NobodyIsAwayWithoutAMajority) {
+  for (const Ids& paused : {Ids{2, 3}, Ids{1, 2}, Ids{1, 2, 3}}) {
+    Absences cluster;
+    cluster.pause_for_ms(paused, 8000);
+    EXPECT_EQ(cluster.call(3, {"INCR", "n"}).reply, kv::Reply::integer(1));
+    EXPECT_EQ(cluster.had_outage(), (Ids{1, 2, 3}));
+    EXPECT_EQ(cluster.restarted(), Ids{});
+  }
+}
+
+TEST(Absence, SecondElectionAfterAnOutageIsNoAbsence) {
+  Absences cluster;
+  for (const std::uint64_t id : {1U, 2U, 3U}) cluster.isolate(id);
+  cluster.run_ms(8000);
+  for (const std::uint64_t id : {1U, 2U, 3U}) cluster.heal(id);
+  const std::uint64_t first = cluster.wait_for_leader();
+  cluster.submit(first, {"INCR", "n"});
+  cluster.iterate(first);
+  cluster.run_ms(2);
+  cluster.crash(first);
+  cluster.run_ms(1000);
+  cluster.start(first);
+  EXPECT_EQ(cluster.restarted(), Ids{});
+}
+
+TEST(Absence, TimeUnderEarlierLeadersCounts) {
+  for (const bool loses_reports : {false, true}) {
+    Absences cluster;
+    loses_reports ? cluster.isolate(3) : cluster.pause(3);
+    cluster.run_ms(1200);
+    cluster.make_leader(2);
+    cluster.run_ms(700);
+    loses_reports ? cluster.heal(3) : cluster.resume(3);
+    cluster.run_ms(1000);
+    EXPECT_EQ(cluster.restarted(), Ids{3});
+    EXPECT_LE(cluster.absence_s(3), 2.5);
+  }
+}
+
+TEST(Absence, TimeUntilTheLastWriteCountsAfterTheOthersRestart) {
+  Absences cluster;
+  cluster.isolate(3);
+  cluster.run_ms(3000);
+  cluster.call(1, {"SET", "k", "v"});
+  cluster.call(1, {"SET", "k", "v"});  // makes the commit index of the first write durable
+  for (const std::uint64_t id : {1U, 2U}) cluster.crash(id);
+  for (const std::uint64_t id : {1U, 2U}) cluster.start(id);
+  cluster.wait_for_leader();
+  cluster.heal(3);
+  cluster.run_ms(1000);
+  EXPECT_EQ(cluster.restarted(), Ids{3});
+}
+
+TEST(Absence, RestartedMemberKeepsItsNewConnections) {
+  Absences cluster;
+  cluster.crash(2);
+  cluster.run_ms(8000);
+  cluster.start(2);
+  EXPECT_EQ(cluster.call(2, {"INCR", "n"}).reply, kv::Reply::integer(1));
+  EXPECT_EQ(cluster.restarted(), Ids{});
+}
+
+TEST(Absence, LongRequestIsNoOutage) {
+  for (const std::uint64_t busy : {1U, 2U}) {
+    Absences cluster;
+    cluster.run_long_request(busy, 4000);
+    cluster.run_ms(1000);
+    EXPECT_EQ(cluster.had_outage(), Ids{}) << "node " << busy;
+  }
+}
+
+TEST(Absence, OnlyVoterIsNeverAway) {
+  Absences cluster(1);
+  cluster.pause_for_ms({1}, 8000);
+  EXPECT_EQ(cluster.had_outage(), Ids{});
+}
+
+TEST(Absence, ThirdLevelSendsNoReports) {
+  Absences cluster(3, kThirdLevel);
+  cluster.should_drop = [](const PeerMessage& message) {
+    EXPECT_FALSE(std::holds_alternative<ContactReport>(message) ||
+                 std::holds_alternative<ContactAck>(message));
+    return false;
+  };
+  cluster.pause_for_ms({2}, 3000);
+  EXPECT_EQ(cluster.had_outage(), Ids{2});
+  EXPECT_EQ(cluster.call(2, {"INCR", "n"}).reply, kv::Reply::integer(1));
+  cluster.make_leader(3);
+  EXPECT_EQ(cluster.call(2, {"INCR", "n"}).reply, kv::Reply::integer(2));
+}
+
+TEST(Absence, RaisingTheLevelForgetsEarlierAbsences) {
+  Absences cluster(3, kThirdLevel);
+  cluster.pause_for_ms({2}, 3000);
+  ASSERT_TRUE(cluster.at(1).change_members(cluster.now(), raft::RaiseLevel{kFourthLevel}, false));
+  EXPECT_EQ(cluster.call(2, {"INCR", "n"}).reply, kv::Reply::integer(1));
+  cluster.make_leader(3);
+  EXPECT_EQ(cluster.restarted(), Ids{});
+  cluster.pause_for_ms({2}, 3000);
+  EXPECT_EQ(cluster.restarted(), Ids{2});
+}
+
+TEST(Absence, LeaderDeclinesWritesUntilTheMemberAcknowledges) {
+  Absences cluster;
+  bool drops_acks = true;
+  cluster.should_drop = [&](const PeerMessage& message) {
+    return drops_acks && std::holds_alternative<ContactAck>(message);
+  };
+  cluster.pause_for_ms({2}, 1000);
+  const std::uint64_t write = cluster.submit(2, {"INCR", "n"});
+  cluster.run_ms(300);
+  EXPECT_EQ(cluster.call(1, {"GET", "n"}).reply, kv::Reply::nil());
+  drops_acks = false;
+  EXPECT_EQ(cluster.finish(2, write).reply, kv::Reply::integer(1));
+}
+
+}  // namespace
+}  // namespace kvcluster::replica

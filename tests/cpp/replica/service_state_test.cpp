@@ -1,0 +1,96 @@
+#include "replica/service_state.hpp"
+
+#include <gtest/gtest.h>
+
+namespace kvcluster::replica {
+namespace {
+
+class ServiceStateTest : public testing::Test {
+ protected:
+  static Duration ms(int count) { return std::chrono::milliseconds(count); }
+  static Instant time(int count) { return Instant(std::chrono::hours(1)) + ms(count); }
+
+  // Runs an iteration every 50 ms.
+  void run_until(int end, bool has_contact) {
+    while (now < end) {
+      now += 50;
+      if (has_contact) service.on_contact(time(now));
+      service.check(time(now));
+    }
+  }
+
+  ServiceState service{{.election_wait = ms(600), .leader_wait = ms(10'000)}, time(0)};
+  int now = 0;
+};
+
+TEST_F(ServiceStateTest, DeadlinesRunFromTheLossOfTheLeader) {
+  EXPECT_EQ(service.outage_deadline(), time(10'000));
+  service.set_has_leader(time(100), true);
+  EXPECT_EQ(service.election_deadline(), Instant::max());
+  EXPECT_EQ(service.outage_deadline(), Instant::max());
+  EXPECT_FALSE(service.is_isolated(time(60'000)));
+
+  service.set_has_leader(time(1000), false);
+  service.set_has_leader(time(2000), false);
+  EXPECT_EQ(service.election_deadline(time(500)), time(1600));
+  EXPECT_EQ(service.election_deadline(time(3000)), time(3600));
+  EXPECT_EQ(service.outage_deadline(), time(11'000));
+  EXPECT_FALSE(service.is_isolated(time(5999)));
+  EXPECT_TRUE(service.is_isolated(time(6000)));
+}
+
+TEST_F(ServiceStateTest, SlowElectionIsNoIsolation) {
+  service.limits.election_wait = ms(8000);
+  EXPECT_FALSE(service.is_isolated(time(7999)));
+  EXPECT_TRUE(service.is_isolated(time(8000)));
+}
+
+TEST_F(ServiceStateTest, ShortSilenceIsNoOutage) {
+  run_until(1000, true);
+  run_until(1450, false);
+  run_until(3000, true);
+  EXPECT_FALSE(service.is_overdue(time(1000)));
+  EXPECT_EQ(service.outage_ended_at(), Instant::min());
+}
+
+TEST_F(ServiceStateTest, OutageMakesRequestsOverdueAfterHalfASecond) {
+  run_until(1000, true);
+  run_until(2000, false);
+  EXPECT_TRUE(service.is_overdue(time(1500)));
+  EXPECT_FALSE(service.is_overdue(time(1501)));
+  EXPECT_EQ(service.outage_ended_at(), Instant::min());
+  run_until(5000, true);
+  EXPECT_EQ(service.outage_ended_at(), time(2050));
+  EXPECT_TRUE(service.is_overdue(time(1550)));
+  EXPECT_FALSE(service.is_overdue(time(1551)));
+}
+
+TEST_F(ServiceStateTest, PauseMakesUnreadRequestsOverdue) {
+  run_until(1000, true);
+  service.on_contact(time(2000));  // a heartbeat that has waited in its socket
+  EXPECT_TRUE(service.may_be_overdue(time(2000), time(2000)));
+  service.check(time(2000));
+  EXPECT_TRUE(service.is_overdue(time(2000)));
+  EXPECT_FALSE(service.may_be_overdue(time(2001), time(2001)));
+  EXPECT_EQ(service.outage_ended_at(), time(2000));
+}
+
+TEST_F(ServiceStateTest, LongRequestIsNoOutage) {
+  run_until(1000, true);
+  service.on_resumed(time(4000), ms(3000));
+  service.check(time(4000));
+  EXPECT_FALSE(service.is_overdue(time(1000)));
+}
+
+TEST_F(ServiceStateTest, ReportedOutageCoversRequestsUntilTheNextCheck) {
+  run_until(1000, true);
+  service.on_long_absence(time(1010), ms(3000));
+  run_until(2000, true);
+  EXPECT_TRUE(service.is_overdue(time(1050)));
+  EXPECT_FALSE(service.is_overdue(time(1051)));
+  EXPECT_EQ(service.long_absence_ended_at(), time(1010));
+  EXPECT_EQ(service.long_absence(), ms(3000));
+}
+
+}  // namespace
+}  // namespace kvcluster::replica
