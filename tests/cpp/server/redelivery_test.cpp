@@ -59,6 +59,15 @@ class PopLedgerTest : public ClientsTest {
     EXPECT_TRUE(machine.state.keyspace().pending_pops().counts().empty());
     return machine.run({"LLEN", "jobs"});
   }
+  // A confirmation without a write of the client must follow a read, which reaches a majority.
+  void apply_reads() {
+    const auto is_read_next = [&] {
+      return run_until([&] { return !pending.empty(); }) &&
+             pending.front().mode == replica::RequestBatch::Mode::kRead;
+    };
+    EXPECT_TRUE(is_read_next());
+    while (is_read_next()) apply_next();
+  }
 
   kv::Machine machine;
   replica::ChangeRing ring{4096};
@@ -82,6 +91,7 @@ TEST_F(PopLedgerTest, WriteDoesNotSucceedAfterFailedConfirmation) {
   fail_next(Outcome::kRefused);
   apply_next();
   EXPECT_EQ(receive_all(client), "");
+  apply_reads();
   EXPECT_EQ(jobs_after_settlement(), "0");
 }
 
@@ -101,20 +111,25 @@ TEST_F(PopLedgerTest, SilenceConfirmsAfterDelayAndSettlementIsRepeated) {
   const auto client = pop();
   run_for(std::chrono::milliseconds(80));
   EXPECT_EQ(request_count, 1U);
-  fail_next(Outcome::kUncertain);
-  fail_next(Outcome::kNoLeader);
+  for (const Outcome outcome : {Outcome::kUncertain, Outcome::kNoLeader}) {
+    apply_reads();
+    fail_next(outcome);
+  }
   EXPECT_GT(server->pending_replies(), 0U) << "a shutdown must wait for the settlement";
+  apply_reads();
   EXPECT_EQ(jobs_after_settlement(), "0");
   EXPECT_EQ(server->pending_replies(), 0U);
 }
 
 TEST_F(PopLedgerTest, CloseAfterReplyConfirms) {
   pop().close();
+  apply_reads();
   EXPECT_EQ(jobs_after_settlement(), "0");
 }
 
 TEST_F(PopLedgerTest, ResetAfterReplyConfirms) {
   reset(pop());
+  apply_reads();
   EXPECT_EQ(jobs_after_settlement(), "0");
 }
 
@@ -176,6 +191,7 @@ TEST_F(PopLedgerTest, FailureOfAnotherClientDoesNotRedeliver) {
   tcp::socket other = connect();
   send(other, "SET k v\r\n");
   fail_next(Outcome::kNoLeader);
+  apply_reads();
   EXPECT_EQ(jobs_after_settlement(), "0");
 }
 
@@ -189,6 +205,7 @@ TEST_F(PopLedgerTest, StoppingNodeServesWorkerUntilItsPopIsSettled) {
   EXPECT_EQ(receive_all(other), "") << "a stopping node starts no pop";
   send(client, "PING\r\n");
   EXPECT_EQ(receive(client, 7), "+PONG\r\n");
+  apply_reads();
   EXPECT_EQ(jobs_after_settlement(), "0");
   EXPECT_FALSE(server->stop_reading());
 }
