@@ -215,8 +215,7 @@ void Clients::complete(replica::Completion&& completion) {
   const std::uint64_t id = connection_of(completion.id);
   if (completion.id == PasswordHistory::kRequestId) return passwords_.complete(completion);
   if (id == 0) return parts_.pops.complete(completion);
-  using enum replica::Completion::Outcome;
-  if (completion.outcome == kNoLeader || completion.outcome == kUncertain)
+  if (completion.outcome != replica::Completion::Outcome::kReplied)
     outages_.on_request_failed(completion.outcome, client_wait(id));
   evict_to_fit(id, completion.reply);
   ConnectedClient* const client = find(id);
