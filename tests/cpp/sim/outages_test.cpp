@@ -28,7 +28,7 @@ class OutagesTest : public ::testing::Test {
     }
   }
   [[nodiscard]] bool had_outage(std::uint8_t node, int begin_ms) const {
-    return outages_.had_outage(node, at_ms(begin_ms), at_ms(now_ms_), Outages::kMinOutage);
+    return outages_.had_outage(node, at_ms(begin_ms), at_ms(now_ms_));
   }
   [[nodiscard]] bool had_long_absence(std::uint8_t node) const {
     return outages_.had_long_absence(node, at_ms(0), at_ms(now_ms_));

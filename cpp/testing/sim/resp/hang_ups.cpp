@@ -28,10 +28,9 @@ Task RespWorkloads::send_and_hang_up(RespClient& client) {
     const auto stream = client.stream();
     while (stream->is_served()) co_await client.sleep(kSampleInterval);
     Host& host = stream->host();
-    const bool may_be_incomplete =
-        stream->id() == 0 ||
-        world_.outages.had_outage(host.id(), begin, now(), Outages::kMinOutage) ||
-        host.frontend().has_refused(stream->id(), begin);
+    const bool may_be_incomplete = stream->id() == 0 ||
+                                   world_.outages.had_outage(host.id(), begin, now()) ||
+                                   host.frontend().has_refused(stream->id(), begin);
     client.connect();
     const Response count = co_await client.call("GETDEL", key);
     if (may_be_incomplete || !count.ok() || to_number(*count.reply) == increments) continue;

@@ -2,8 +2,6 @@
 // of them are cut off together with their node, which then sees the write or the hang-up late.
 //
 // WriteOrder checks that an abandoned write does not overtake a later one.
-#include <array>
-
 #include "testing/sim/resp/workloads.hpp"
 
 namespace kvcluster::sim {
@@ -63,27 +61,30 @@ Task RespWorkloads::write_impatiently(RespClient& client) {
   }
 }
 
-// Tells Outages when the cluster commits without a node that is paused or partitioned off.
-Task RespWorkloads::measure_absences(RespClient& timer) {
+// Measures for how long the cluster commits writes while `host` is paused or partitioned off. The
+// time between two commits counts if they follow closely under one leader.
+Task RespWorkloads::measure_absences(RespClient& timer, const Host& host) {
   const Invariants& cluster = world_.invariants;
-  Index committed;
-  std::uint64_t elections = 0;
-  Instant committed_at{};
-  std::array<bool, Network::kMaxNodes> is_cut_off{};  // at every sample since committed_at
   for (;;) {
-    co_await timer.sleep(kSampleInterval / 2);
-    const bool has_committed = std::exchange(committed, cluster.committed()) != committed;
-    const bool has_served = has_committed && now() - committed_at < Outages::kMinOutage &&
-                            cluster.elections() == elections;
-    for (const auto& host : std::span(hosts_).subspan(1)) {
-      is_cut_off[host->id()] &= host->is_cut_off();
-      if (has_served && is_cut_off[host->id()])
-        world_.outages.on_absent(host->id(), committed_at, now());
-      if (has_committed) is_cut_off[host->id()] = host->is_cut_off();
+    co_await timer.sleep(kSampleInterval);
+    if (!host.is_cut_off()) continue;
+    WriteOrder::Absence absence{.node = host.id(), .begin = now(), .end = now()};
+    Index committed = cluster.committed();
+    Instant committed_at{};
+    std::uint64_t elections = 0;
+    while (host.is_cut_off()) {
+      absence.end = now();
+      if (std::exchange(committed, cluster.committed()) != committed) {
+        if (now() - committed_at < Outages::kMinOutage && cluster.elections() == elections)
+          absence.served += now() - committed_at;
+        committed_at = now();
+        elections = cluster.elections();
+      }
+      // Messages can still arrive after a partition has begun.
+      if (world_.outages.last_contact(host.id()) > absence.begin) break;
+      co_await timer.sleep(kSampleInterval / 4);
     }
-    if (!has_committed) continue;
-    committed_at = now();
-    elections = cluster.elections();
+    write_order_.add(absence);
   }
 }
 

@@ -45,14 +45,11 @@ void Jobs::on_dropped(const RespClient& client) {
 std::ptrdiff_t Jobs::final_deliveries(const Job& job) const {
   // A clone does not know the connections of the original node, so it redelivers their pops.
   if (world_.profile.clone_interval != Duration{}) return 0;
-  // A node returns its pops after a long absence, or once an outage makes a request fail.
-  const Duration outage =
-      std::min(world_.outages.absence_limit(), world_.profile.replica.request_timeout);
-  return std::ranges::count_if(job.deliveries, [&](const Delivery& delivery) {
+  return std::ranges::count_if(job.deliveries, [this](const Delivery& delivery) {
     if (world_.invariants.members().find(NodeId(delivery.node)) == nullptr) return false;
     const Instant end = std::min(delivery.final_at, world_.scheduler.now());
     return (delivery.is_followed_by_write && delivery.is_upgraded) ||
-           !world_.outages.had_outage(delivery.node, delivery.requested_at, end, outage);
+           !world_.outages.had_outage(delivery.node, delivery.requested_at, end);
   });
 }
 

@@ -31,13 +31,9 @@ void Outages::on_iteration(std::uint8_t node, bool leads_alone, Instant now) {
 
 void Outages::on_contact(std::uint8_t node, Instant now) {
   Node& record = nodes_[node];
-  const Silence silence{std::exchange(record.contact, now), now, std::exchange(record.absence, {})};
+  const Silence silence{std::exchange(record.contact, now), now};
   if (now - silence.begin > 2 * profile_.replica.raft.heartbeat_interval)
     record.silences.push_back(silence);
-}
-
-void Outages::on_absent(std::uint8_t node, Instant begin, Instant end) {
-  if (nodes_[node].contact <= begin) nodes_[node].absence += end - begin;
 }
 
 Duration Outages::absence_limit() const {
@@ -68,11 +64,11 @@ bool Outages::may_exceed(Duration measured, Duration limit) const {
   return measured + measured / 20 + profile_.replica.raft.heartbeat_interval * 3 / 2 > limit;
 }
 
-bool Outages::had_outage(std::uint8_t node, Instant begin, Instant end, Duration length) const {
+bool Outages::had_outage(std::uint8_t node, Instant begin, Instant end) const {
   Duration total{};
   for (const Silence& silence : silences_around(node, begin, end))
     total += silence.end - silence.begin;
-  return has_failed(node, begin, end) || may_exceed(total, length);
+  return has_failed(node, begin, end) || may_exceed(total, kMinOutage);
 }
 
 bool Outages::had_long_absence(std::uint8_t node, Instant begin, Instant end) const {

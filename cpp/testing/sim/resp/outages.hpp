@@ -21,7 +21,6 @@ class Outages {
   struct Silence {
     Instant begin;
     Instant end;
-    Duration absence{};  // for at least this long, the node was cut off while the others committed
   };
 
   explicit Outages(const Profile& profile) : profile_(profile) {}
@@ -33,8 +32,6 @@ class Outages {
                   Instant now);
   // Called in each iteration of the node. A sole voter is not silent, even while it is paused.
   void on_iteration(std::uint8_t node, bool leads_alone, Instant now);
-  // Called if the node was cut off from `begin` to `end`, and one leader committed at both times.
-  void on_absent(std::uint8_t node, Instant begin, Instant end);
 
   // A node acts as if it had restarted after a longer absence.
   [[nodiscard]] Duration absence_limit() const;
@@ -48,16 +45,14 @@ class Outages {
   // if the node has failed between `begin` and `end`, or may have acted on an outage in that time.
   // Requires: `end` is not in the future.
   //
-  // The outage is a silence that is longer than `length`.
-  [[nodiscard]] bool had_outage(std::uint8_t node, Instant begin, Instant end,
-                                Duration length) const;
+  // The outage is a silence above kMinOutage.
+  [[nodiscard]] bool had_outage(std::uint8_t node, Instant begin, Instant end) const;
   // The outage is an absence above the limit. Time without any leader does not count.
   [[nodiscard]] bool had_long_absence(std::uint8_t node, Instant begin, Instant end) const;
 
  private:
   struct Node {
     Instant contact{};
-    Duration absence{};  // in the current silence
     bool leads_alone = false;
     std::array<Instant, 8> heard_at{};  // from each member, while this node was the leader
     std::vector<Silence> silences;

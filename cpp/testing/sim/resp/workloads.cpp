@@ -49,9 +49,9 @@ void RespWorkloads::begin() {
   if (!profile.outages) return;
   world_.on_forwarded = [this](BytesView request) { write_order_.on_forwarded(request); };
   start(4, &RespWorkloads::write_impatiently);
-  start(1, &RespWorkloads::measure_absences);
   start(1, &RespWorkloads::probe_node);
   for (const auto& host : std::span(hosts_).subspan(1)) {
+    tasks_.push_back(measure_absences(new_client(), *host));
     tasks_.push_back(stay_connected(new_client(), *host));
     if (profile.queues && !profile.redelivery) continue;  // the producer turns redelivery off
     RespClient& consumer = new_client();

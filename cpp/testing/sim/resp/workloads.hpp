@@ -84,7 +84,7 @@ class RespWorkloads {
   // impatience.cpp
   Task write_impatiently(RespClient& client);
   [[nodiscard]] int send_ordered_writes(RespClient& client);
-  Task measure_absences(RespClient& timer);
+  Task measure_absences(RespClient& timer, const Host& host);
   // availability.cpp
   Task probe_node(RespClient& client);
   Task stay_connected(RespClient& client, Host& host);

@@ -51,17 +51,21 @@ void WriteOrder::on_forwarded(BytesView request) {
 std::optional<std::string> WriteOrder::why_forbidden(const Write& write) const {
   if (!write.abandoned_at) return std::nullopt;
   const Instant hang_up = *write.abandoned_at;
-  const Instant seen_at = write.stream->hang_up_arrived_at();
-  const bool is_seen = seen_at - hang_up <= kOrderTolerance;
-  const bool had_left = write.forwarded_at && *write.forwarded_at <= seen_at;
-  for (const Outages::Silence& silence : world_.outages.silences(write.stream->host().id())) {
-    if (silence.begin > hang_up) break;
-    if (write.is_upgraded && silence.end > hang_up &&
-        silence.absence > world_.outages.absence_limit() + kOrderTolerance) {
-      return fmt::format("its node was away for {} ms", to_millis(silence.absence));
+  const std::uint8_t node = write.stream->host().id();
+  for (const Absence& absence : absences_) {
+    if (write.is_upgraded && absence.node == node && absence.begin <= hang_up &&
+        hang_up <= absence.end &&
+        absence.served > world_.outages.absence_limit() + kOrderTolerance) {
+      return fmt::format("its node was away for {} ms", to_millis(absence.served));
     }
+  }
+  const Instant seen_at = write.stream->hang_up_arrived_at();
+  if (seen_at - hang_up > kOrderTolerance) return std::nullopt;
+  const bool had_left = write.forwarded_at && *write.forwarded_at <= seen_at;
+  for (const Outages::Silence& silence : world_.outages.silences(node)) {
+    if (silence.begin > hang_up) break;
     const Duration delay = silence.end - std::max(silence.begin, write.stream->data_arrived_at());
-    if (!is_seen || delay <= Outages::kMinOutage + kOrderTolerance) continue;
+    if (delay <= Outages::kMinOutage + kOrderTolerance) continue;
     if (!had_left) return fmt::format("an outage held it for {} ms", to_millis(delay));
     if (write.is_upgraded && silence.end > seen_at + kOrderTolerance)
       return fmt::format("an outage held it for {} ms on its way to the leader", to_millis(delay));

@@ -17,6 +17,7 @@
 #include <optional>
 #include <set>
 #include <string>
+#include <vector>
 
 #include "testing/sim/resp/resp_client.hpp"
 
@@ -24,6 +25,14 @@ namespace kvcluster::sim {
 
 class WriteOrder {
  public:
+  // A period in which a node was paused or partitioned off.
+  struct Absence {
+    std::uint8_t node = 0;
+    Instant begin;
+    Instant end;
+    Duration served{};  // the others committed writes for at least this long
+  };
+
   explicit WriteOrder(World& world) : world_(world) {}
 
   // Returns the element that the client is about to append to the list `key`.
@@ -32,6 +41,7 @@ class WriteOrder {
   void on_abandoned(const RespClient& client);
   // Called when a node sends a request to the leader.
   void on_forwarded(BytesView request);
+  void add(const Absence& absence) { absences_.push_back(absence); }
   // Requires: the clients have stopped.
   void check_lists(const Host& host) const;
 
@@ -50,6 +60,7 @@ class WriteOrder {
   World& world_;
   std::deque<Write> writes_;  // indexed by the number in the element
   std::set<Bytes> keys_;
+  std::vector<Absence> absences_;
 };
 
 }  // namespace kvcluster::sim
