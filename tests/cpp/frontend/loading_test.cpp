@@ -14,11 +14,11 @@ constexpr BytesView kWrites[] = {"INCR n\r\n",
                                  "CONFIG SET session-timeout 100\r\n"};
 
 TEST_F(FrontendLoading, WriteThatWaitedBehindLoadingIsNotSubmitted) {
-  choose_node();
   for (const BytesView first : {"SUBSCRIBE c\r\n", "AUTH default x\r\n", "WATCH k\r\n",
                                 "BLPOP other 0\r\n", "WAIT 1 0\r\n"}) {
     for (const BytesView write : kWrites) {
       call({"RESET"});
+      choose_node();
       send_bytes(Bytes(first) + Bytes(write));
       fail(only_request().id, Outcome::kNoLeader);
       resume();

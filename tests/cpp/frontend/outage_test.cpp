@@ -150,7 +150,7 @@ TEST_F(UnconfirmedPop, IsReturnedAfterALongAbsence) {
 }
 
 TEST_F(UnconfirmedPop, IsReturnedIfAnOutageFailsAWriteOnAnotherConnection) {
-  for (const Outcome outcome : {Outcome::kNoLeader, Outcome::kUncertain}) {
+  for (const Outcome outcome : {Outcome::kNoLeader, Outcome::kUncertain, Outcome::kRefused}) {
     TestClient& popper = outcome == Outcome::kNoLeader ? worker : connect_with("BLPOP jobs 0");
     holds_requests = true;
     lose_majority();
