@@ -154,6 +154,17 @@ TEST(Absence, LongRequestIsNoOutage) {
   }
 }
 
+// The third level has no reports, so the node must notice the pause by itself.
+TEST(Absence, PauseInsideAnIterationIsNoLongRequest) {
+  Absences cluster(3, kThirdLevel);
+  cluster.pause(2);
+  cluster.run_ms(3000);
+  cluster.at(2).resumed(cluster.now(), std::chrono::seconds(3), /*was_interrupted=*/true);
+  cluster.resume(2);
+  cluster.run_ms(1000);
+  EXPECT_EQ(cluster.had_outage(), Ids{2});
+}
+
 TEST(Absence, OnlyVoterIsNeverAway) {
   Absences cluster(1);
   cluster.pause_for_ms({1}, 8000);
