@@ -54,6 +54,7 @@ def introduction(connection: Any) -> Iterator[bytes]:
 
     After any `KV.*` command, a node without a leader fails commands and logins early, so that the
     client can try another node. A stopping node reports that a blocked write was not applied.
+    A node that cannot serve keeps the connection open.
     """
     connection._parser.on_connect(connection)
     try:

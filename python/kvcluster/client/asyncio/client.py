@@ -7,7 +7,7 @@ from typing import Any, Self
 
 import redis.asyncio.client
 
-from kvcluster.client.asyncio.connection import ConnectionPool, FailoverConnection
+from kvcluster.client.asyncio.connection import ConnectionPool, FailoverConnection, handshake
 from kvcluster.client.asyncio.throttle import throttled
 from kvcluster.client.asyncio.watch import Watch
 from kvcluster.client.calls import PipelineCall, to_request, to_result
@@ -109,6 +109,7 @@ class Client(Commands, Topology, redis.asyncio.Redis):  # type: ignore[misc]
         True
         """
         options = node_options(self.connection_pool, address, self._cluster.policy.timeout)
+        options["redis_connect_func"] = options.get("redis_connect_func") or handshake
         return redis.asyncio.Redis.from_pool(redis.asyncio.ConnectionPool(**options))
 
 

@@ -33,6 +33,20 @@ from kvcluster.client.retry import NO_REPLY, Attempt, Outcome, Pause, Run
 _foreign_streams: list[asyncio.StreamWriter] = []
 
 
+async def _introduce(connection: Any) -> None:
+    with attempts.introduction(connection) as command:
+        await connection.send_command(command, check_health=False)
+        # Before its handshake, redis-py 7 may have a parser that read_response() cannot use.
+        if isinstance(reply := await connection._parser.read_response(), redis.RedisError):
+            raise reply
+
+
+async def handshake(connection: Any) -> None:
+    """The asyncio version of `attempts.handshake`."""
+    await _introduce(connection)
+    await connection.on_connect()
+
+
 class FailoverConnection(redis.asyncio.Connection):
     """The asyncio version of `kvcluster.client.connection.FailoverConnection`."""
 
@@ -94,11 +108,7 @@ class FailoverConnection(redis.asyncio.Connection):
         await self.connect()
 
     async def on_connect_check_health(self, check_health: bool = True) -> None:
-        with attempts.introduction(self) as command:
-            await self.send_command(command, check_health=False)
-            # Before its handshake, redis-py 7 may have a parser that read_response() cannot use.
-            if isinstance(reply := await self._parser.read_response(), redis.RedisError):
-                raise reply
+        await _introduce(self)
         await super().on_connect_check_health(check_health)
 
     async def can_read(self) -> bool:
