@@ -46,11 +46,11 @@ def member(machine: Machine, node: int, setting: str = "PEERS") -> dict[str, str
     }
 
 
-def start_others(machine: Machine) -> list[subprocess.Popen[bytes]]:
+def start_others(machine: Machine, login: str = LOGIN) -> list[subprocess.Popen[bytes]]:
     for node in "23":
         (machine.directory / node).mkdir(exist_ok=True)
     return [
-        machine.start(f"{LOGIN} --dir {n} --port {6378 + n}", **member(machine, n)) for n in (2, 3)
+        machine.start(f"{login} --dir {n} --port {6378 + n}", **member(machine, n)) for n in (2, 3)
     ]
 
 
@@ -172,6 +172,17 @@ def test_node_that_lost_its_volume_reports_the_reason_to_clients(
         )
         assert reply.startswith("LOADING")
         assert not [advice for advice in ("'peers'", "--id", "recover") if advice in reply]
+
+
+def test_node_without_a_leader_stays_healthy(machine: Machine, repository: Path) -> None:
+    """With a password, the health check would get NOAUTH instead of LOADING."""
+    machine.start("--protected-mode no", **member(machine, 1), KVSTORE_LEADER_WAIT_MS="500")
+    others = start_others(machine, "--protected-mode no")
+    machine.await_reply("dbsize", "0")
+    for node in others:
+        node.kill()
+    machine.wait_for(lambda: machine.cli("ping").startswith("LOADING"), "the outage")
+    assert machine.spawn([str(repository / "deploy/docker/healthcheck.sh")]).wait(HANG_SECONDS) == 0
 
 
 def test_node_never_returns_to_members_that_ran_beside_redis(machine: Machine) -> None:

@@ -14,6 +14,7 @@ from kvcluster.recipes.asyncio import Lock
 from tests.campaigns.harness.resp import ClosedError, Connection
 from tests.py.support.both_clients import both_clients, maybe_await, using
 from tests.py.support.clusters import StartCluster
+from tests.py.support.outages import ENDLESS
 
 TIMEOUT = 30
 # The commands that start each kind of listener.
@@ -91,7 +92,8 @@ async def assert_subscribed(cluster: LocalCluster, leader: int, subscriber: Any)
     assert await next_message(subscriber) == ("message", b"hello")
 
 
-def test_cut_off_follower_closes_listeners(cluster: LocalCluster) -> None:
+def test_cut_off_follower_closes_listeners(start_cluster: StartCluster) -> None:
+    cluster = start_cluster(options=ENDLESS)  # The node closes all clients after `leader-wait-ms`.
     follower = cluster.wait_for_leader() % 3 + 1
     with listeners_on(cluster, follower) as listeners, cluster.node_client(follower) as bystander:
         bystander_id = bystander.client_id()

@@ -16,6 +16,7 @@ def test_watch_during_outage_aborts_transaction(cluster: LocalCluster, commit: l
     leader = cluster.wait_for_leader()
     followers = [node for node in cluster.ids if node != leader]
     with Connection(cluster.port(leader)) as connection:
+        connection.call(["KV.HELLO"])  # Otherwise the node closes the connection after the error.
         for node in followers:
             cluster.pause(node)
         assert isinstance(connection.call(["WATCH", "k"]), Exception)

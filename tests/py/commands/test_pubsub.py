@@ -11,6 +11,7 @@ import pytest
 from kvcluster import Client, CommandError, LocalCluster
 from tests.campaigns.harness.resp import Connection
 from tests.py.support.clusters import StartCluster, wait_for_peers
+from tests.py.support.outages import start_steady
 from tests.py.support.timing import wait_for_log
 
 pytestmark = pytest.mark.usefixtures("data_in_memory")
@@ -162,7 +163,8 @@ def test_slow_subscriber_is_disconnected_and_reported(
 def test_snapshot_install_disconnects_subscribers(
     start_cluster: StartCluster, connect: Connect
 ) -> None:
-    cluster = start_cluster(options={"retained-log-bytes": 1, "wal-checkpoint-bytes": 65536})
+    options = {"retained-log-bytes": 1, "wal-checkpoint-bytes": 65536}
+    cluster = start_steady(start_cluster, options=options)  # A long absence closes all clients.
     node = cluster.wait_for_leader() % 3 + 1
     others = set(cluster.ids) - {node}
     subscriber, bystander = connect(cluster, node, "SUBSCRIBE c"), connect(cluster, node, "PING")

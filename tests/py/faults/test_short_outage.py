@@ -8,31 +8,25 @@ from pathlib import Path
 
 import pytest
 
-from kvcluster import LocalCluster, Unavailable
+from kvcluster import Unavailable
 from kvcluster.asyncio import Client as AsyncClient
 from kvcluster.client.sync import Client
 from kvcluster.native.binaries import find_binary
 from tests.campaigns.harness.commands import capture
 from tests.campaigns.harness.resp import Connection
 from tests.py.support.clusters import StartCluster, follower_of
+from tests.py.support.outages import (
+    ENDLESS,
+    LONG_ABSENCE_MS,
+    cut_all_links,
+    outlast_an_election,
+    serve_without,
+)
 from tests.py.support.timing import SHORT_ELECTION_MS
 
 pytestmark = pytest.mark.usefixtures("data_in_memory")
 
-ENDLESS = {"leader-wait-ms": 3_600_000, "request-timeout-ms": 3_600_000}
 NEW_USER = ["ACL", "SETUSER", "app", "on", ">secret", "~*", "&*", "+@all"]
-
-
-def cut_off(cluster: LocalCluster, node: int) -> None:
-    cluster.partition([node], set(cluster.ids) - {node})
-    cluster.wait_for(lambda: not cluster.status(node).leader, what="the outage")
-
-
-def outlast_an_election(cluster: LocalCluster, node: int) -> None:
-    with Connection(cluster.port(node)) as own:
-        assert own.call(["KV.HELLO"]) == b"OK"
-        for command in (["GET", "k"], ["SET", "k", "v"]):
-            assert str(own.call(command)).startswith("CLUSTERDOWN")
 
 
 @pytest.mark.parametrize("on_leader", [True, False])
@@ -54,7 +48,7 @@ def test_redis_clients_see_only_a_pause(start_cluster: StartCluster, on_leader: 
         )
         assert worker.call(NEW_USER) == b"OK"
         worker.send([["BLPOP", "earlier", 0]])
-        cut_off(cluster, node)
+        cut_all_links(cluster)
         for client, pipeline in zip(clients, expected, strict=True):
             client.send(command.split() for command in pipeline.split(", "))
         outlast_an_election(cluster, node)
@@ -62,6 +56,26 @@ def test_redis_clients_see_only_a_pause(start_cluster: StartCluster, on_leader: 
         for client, replies in zip(clients, expected.values(), strict=True):
             assert [client.receive() for _ in replies] == replies
         assert worker.receive() == [b"earlier", b"job"]
+
+
+@pytest.mark.parametrize("fault", ["kill the leader", "pause the leader", "cut all links"])
+def test_remaining_nodes_close_no_connection(start_cluster: StartCluster, fault: str) -> None:
+    cluster = start_cluster(election_timeout_ms=SHORT_ELECTION_MS, options=ENDLESS)
+    leader = cluster.wait_for_leader()
+    nodes = cluster.ids if fault == "cut all links" else set(cluster.ids) - {leader}
+    with ExitStack() as stack:
+        clients = [stack.enter_context(Connection(cluster.port(node))) for node in nodes]
+        assert [client.call(["SET", "k", "v"]) for client in clients] == [b"OK"] * len(nodes)
+        if fault == "cut all links":
+            cut_all_links(cluster)
+            for _ in range(2):  # An absence of this length would close the connections.
+                outlast_an_election(cluster, leader)
+            cluster.heal()
+        else:
+            (cluster.kill if fault == "kill the leader" else cluster.pause)(leader)
+            serve_without(cluster, leader, LONG_ABSENCE_MS)
+        cluster.wait_for_leader(among=nodes)
+        assert [client.call(["INCR", "n"]) for client in clients] == [*range(1, len(nodes) + 1)]
 
 
 @pytest.mark.parametrize(
@@ -75,12 +89,12 @@ def test_redis_clients_see_only_a_pause(start_cluster: StartCluster, on_leader: 
 )
 def test_pipeline_is_dropped_after_a_hang_up(start_cluster: StartCluster, first: str) -> None:
     cluster = start_cluster(
-        election_timeout_ms=SHORT_ELECTION_MS, options=ENDLESS | {"max-pipeline-depth": 20}
+        election_timeout_ms=SHORT_ELECTION_MS, options={**ENDLESS, "max-pipeline-depth": 20}
     )
     node = follower_of(cluster)
     with Connection(cluster.port(node)) as client:
         assert client.call(NEW_USER) == b"OK"
-        cut_off(cluster, node)
+        cut_all_links(cluster)
         client.send([first.split(), *[["INCR", "n"]] * 100])
     outlast_an_election(cluster, node)
     cluster.heal()
@@ -91,7 +105,7 @@ def test_pipeline_is_dropped_after_a_hang_up(start_cluster: StartCluster, first:
 def test_stopping_node_fails_the_waiting_commands(start_cluster: StartCluster) -> None:
     cluster = start_cluster(election_timeout_ms=SHORT_ELECTION_MS, options=ENDLESS)
     node = follower_of(cluster)
-    cut_off(cluster, node)
+    cut_all_links(cluster)
     with Connection(cluster.port(node)) as writer, Connection(cluster.port(node)) as reader:
         writer.send([["SET", "k", "v"]])
         reader.send([["GET", "k"]])

@@ -14,8 +14,11 @@ from kvcluster import LocalCluster
 from kvcluster.asyncio import Client as AsyncClient
 from tests.campaigns.harness.resp import ClosedError, Connection, pack
 from tests.py.support.clusters import StartCluster, follower_of
+from tests.py.support.outages import start_steady
 from tests.py.support.timing import cpu_seconds
 
+# A stall of 2.5 heartbeats is an outage, which drops the writes of the clients that have hung up.
+HEARTBEAT_MS = 800
 # Each increments the key `count` once, and makes the node reply before it has parsed all input.
 INCREMENTS = {
     "scripts": [["EVAL", "redis.call('INCR', KEYS[1])", "1", "count"]],
@@ -69,7 +72,7 @@ def wait_for_blocked_clients(cluster: LocalCluster, node: int, count: int) -> No
 def test_all_commands_run_after_hang_up(
     start_cluster: StartCluster, tls: bool, reset: bool
 ) -> None:
-    cluster = start_cluster(tls=tls)
+    cluster = start_steady(start_cluster, tls=tls, heartbeat_ms=HEARTBEAT_MS)
     with cluster.client() as client:
         client.set("large", bytes(1 << 20))
         for node in (cluster.wait_for_leader(), follower_of(cluster)):
@@ -89,7 +92,7 @@ def test_all_commands_run_after_hang_up(
 def test_replays_for_closed_connections_do_not_delay_other_clients(
     start_cluster: StartCluster, role: str, command: list[str]
 ) -> None:
-    cluster = start_cluster(faults=False)
+    cluster = start_steady(start_cluster, faults=False, heartbeat_ms=HEARTBEAT_MS)
     node = cluster.wait_for_leader() if role == "leader" else follower_of(cluster)
     port = cluster.port(node)
 

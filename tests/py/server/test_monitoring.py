@@ -2,10 +2,7 @@
 
 import json
 import re
-import ssl
 from pathlib import Path
-from urllib.error import HTTPError
-from urllib.request import urlopen
 
 import pytest
 import yaml
@@ -13,6 +10,7 @@ import yaml
 from kvcluster.certificates import Authority
 from kvcluster.testing import LocalCluster
 from tests.py.support.clusters import PatientCluster, StartCluster
+from tests.py.support.http import get
 from tests.py.support.repository import ROOT
 
 DEPLOY = ROOT / "deploy"
@@ -62,19 +60,6 @@ def test_dashboard_panels_do_not_overlap() -> None:
         assert max(x for x, _ in cells) < 24, panel["title"]
         assert occupied & cells == set(), panel["title"]
         occupied |= cells
-
-
-def get(
-    cluster: LocalCluster, node: int, path: str, tls: ssl.SSLContext | None = None
-) -> tuple[int, str]:
-    [port] = re.findall(r"HTTP port (\d+)", cluster.log(node).read_text())[-1:]
-    url = f"{'https' if tls else 'http'}://127.0.0.1:{port}{path}"
-    try:
-        response = urlopen(url, timeout=30, context=tls)
-    except HTTPError as error:
-        response = error
-    with response:
-        return response.status, response.read().decode()
 
 
 def warnings(cluster: LocalCluster) -> list[str]:

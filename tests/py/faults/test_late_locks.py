@@ -1,0 +1,68 @@
+"""A lock is not granted after it has expired. See docs/guides/locks.md."""
+
+from contextlib import ExitStack
+from typing import Any
+
+import pytest
+
+from tests.campaigns.harness.resp import Connection
+from tests.py.support.clusters import StartCluster, follower_of
+from tests.py.support.outages import ENDLESS, cut_all_links, outlast_an_election, start_steady
+from tests.py.support.timing import SHORT_ELECTION_MS
+
+pytestmark = pytest.mark.usefixtures("data_in_memory")
+
+TTL_MS = 1200
+LOCK_SCRIPT = "redis.call('INCR', KEYS[1]) return redis.call('PEXPIRE', KEYS[1], ARGV[1])"
+LOCKS: list[list[list[Any]]] = [
+    [["SET", "a", "holder", "NX", "PX", TTL_MS]],
+    [["EVAL", LOCK_SCRIPT, 1, "b", TTL_MS]],
+    [["MULTI"], ["INCR", "runs"], ["SET", "c", "holder", "PX", TTL_MS], ["EXEC"]],
+]
+OTHER_WRITES: list[list[list[Any]]] = [
+    [["SET", "without-ttl", "v"]],
+    [["SET", "long-ttl", "v", "EX", 3600]],
+    [["SET", "existing", "v", "PX", TTL_MS]],
+    [["KV.ONCE", "session", 1, "SET", "in-session", "v", "PX", TTL_MS]],
+]
+
+
+@pytest.mark.parametrize("node", [1, 2], ids=["leader", "follower"])
+def test_late_reply_grants_no_lock(start_cluster: StartCluster, node: int) -> None:
+    # The leader accepts the writes of a silent follower for 2.5 heartbeats.
+    cluster = start_steady(start_cluster, heartbeat_ms=400, options=ENDLESS)
+    writes = LOCKS + OTHER_WRITES
+    with ExitStack() as stack:
+        leader = stack.enter_context(cluster.node_client(1))
+        leader.readonly()
+        clients = [stack.enter_context(Connection(cluster.port(node))) for _ in writes]
+        assert clients[0].call(["SET", "existing", "v"]) == b"OK"
+        assert clients[0].call(["SET", "timer", "v", "PX", str(2 * TTL_MS)]) == b"OK"
+        cluster.wait_for(lambda: leader.exists("timer"), what="the timer")
+        # The writes enter the leader's log, but the node does not learn that they are committed.
+        for target in (2, 3) if node == 1 else (node,):
+            cluster.cut(1, target)
+        for client, commands in zip(clients, writes, strict=True):
+            client.send(commands)
+        cluster.wait_for(lambda: not leader.exists("timer"), what="the end of the outage")
+        cluster.heal()
+        replies = [
+            [client.receive() for _ in commands][-1]
+            for client, commands in zip(clients, writes, strict=True)
+        ]
+        assert [str(each).split()[0] for each in replies[: len(LOCKS)]] == ["UNCERTAIN"] * 3
+        assert replies[len(LOCKS) :] == [b"OK"] * len(OTHER_WRITES)
+        # The connections are still open, so a library has no reason to resend the writes.
+        assert [client.call(["GET", "runs"]) for client in clients] == [b"1"] * len(clients)
+
+
+def test_lock_that_waited_for_a_leader_has_a_fresh_ttl(start_cluster: StartCluster) -> None:
+    cluster = start_cluster(election_timeout_ms=SHORT_ELECTION_MS, options=ENDLESS)
+    node = follower_of(cluster)
+    cut_all_links(cluster)
+    with Connection(cluster.port(node)) as client:
+        client.send([["SET", "lock", "holder", "NX", "PX", 2 * TTL_MS]])
+        for _ in range(2):
+            outlast_an_election(cluster, node)
+        cluster.heal()
+        assert client.receive() == b"OK"
