@@ -28,6 +28,8 @@ def _upgrade(steps: Steps) -> None:
     steps.lead_and_crash(3)
     steps.lead_and_crash(2)
     steps.send_snapshot(3)  # Both possible senders are new.
+    steps.pause(3)
+    steps.pause(1)
     steps.finish_too_early()
 
     steps.downgrade(1)
@@ -36,6 +38,7 @@ def _upgrade(steps: Steps) -> None:
     steps.upgrade(1)
 
     steps.finish()
+    steps.pause(1)
     steps.downgrade_too_late(2)  # The node then replays a log with entries of both levels.
     steps.lead_and_crash(2)
     steps.send_snapshot(3)

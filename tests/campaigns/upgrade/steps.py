@@ -21,6 +21,7 @@ from tests.campaigns.upgrade.load import HOUR_MS, TIMEOUT_SECONDS, Load
 from tests.campaigns.upgrade.old_release import EARLIER_RELEASE, LAST_RELEASE
 
 _SEGMENT_BYTES = 128 << 10
+_ABSENCE_SECONDS = 3  # Exceeds the election timeout.
 # The errors of the old release for a peer message that it cannot decode.
 _UNDECODABLE = re.compile("invalid peer message|unknown frame kind")
 
@@ -130,6 +131,16 @@ class Steps:
             cluster.kill(node)
             cluster.wait_for_leader(timeout=TIMEOUT_SECONDS)
             cluster.restart(node)
+
+    def pause(self, node: int) -> None:
+        """The node is away for so long that a cluster of level 4 makes it close its clients."""
+        cluster = self._cluster
+        with self._under_load(f"pause node {node}"):
+            cluster.pause(node)
+            leader = cluster.wait_for_leader(timeout=TIMEOUT_SECONDS)
+            with cluster.node_client(leader, socket_timeout=TIMEOUT_SECONDS) as client:
+                client.blpop(["nothing"], _ABSENCE_SECONDS)
+            cluster.resume(node)
 
     def send_snapshot(self, node: int) -> None:
         cluster = self._cluster
