@@ -168,7 +168,10 @@ void Host::on_stale_link(NodeId peer) {
 void Host::on_message(NodeId from, const replica::PeerMessage& message) {
   frontend_->clients().presence().receive(from, message);
   const auto* const raft_message = std::get_if<raft::Message>(&message);
-  if (raft_message != nullptr && is_leader() && raft_message->term == term()) {
+  const bool leads = is_serving() && replica().core().role() == raft::Role::kLeader;
+  if (leads && std::holds_alternative<replica::ReadIndexRequest>(message))
+    world_.outages.on_read_request(static_cast<std::uint8_t>(from.value()), world_.scheduler.now());
+  if (leads && raft_message != nullptr && raft_message->term == term()) {
     world_.outages.on_message(id_, replica().core().configuration(),
                               static_cast<std::uint8_t>(from.value()), world_.scheduler.now());
   }

@@ -26,7 +26,9 @@ foreach(mutant IN ITEMS
         MessagesReordered InvalidationOvertakes PopConfirmedEarly LiveOwnerPopsReturned
         HangUpDropsInput NilWithoutTimeout PopSentAfterHangUp WriteOvertakesConfirmation
         ChangedKeyEvicted ReadFindsDueKey ReadIndexWithoutTime SecondClusterServes
-        FollowerReadsUnreported MajorityForms FollowerReadBeforeNoop)
+        FollowerReadsUnreported MajorityForms FollowerReadBeforeNoop ClientsStay
+        SubscribeGetsLoading AbandonedWriteRuns UnreadInputRuns StaleForwardAccepted AbsenceIgnored
+        OutageConfirmsPop ConfirmationWithoutMajority)
   add_test(NAME Mutants.SimulatorFinds${mutant}
            COMMAND kv_sim_mutants --first 1 --seeds 100 --seconds 60 --jobs 2 ${mutant})
   set_tests_properties(Mutants.SimulatorFinds${mutant}

@@ -72,9 +72,13 @@ Task RespWorkloads::stay_connected(RespClient& client, Host& host) {
       check_not_kept(client, connected_at);
     }
     if (!is_idle || client.is_open() || client.stream()->has_exited()) continue;
+    // A node that its leader does not hear counts as having no leader.
+    const Duration wait = world_.profile.replica.leader_wait;
+    const bool was_unavailable = host.frontend().may_have_been_unavailable(connected_at) ||
+                                 world_.outages.had_outage(host.id(), connected_at, now(), wait);
     if (world_.outages.had_long_absence(host.id(), connected_at, now())) {
       world_.coverage.hit(Path::kClosedAfterAbsence);
-    } else if (!host.frontend().may_have_been_unavailable(connected_at)) {
+    } else if (!was_unavailable) {
       client.report(Check::kAvailability, "a node that could serve closed an idle connection");
     }
   }

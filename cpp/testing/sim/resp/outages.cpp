@@ -64,11 +64,11 @@ bool Outages::may_exceed(Duration measured, Duration limit) const {
   return measured + measured / 20 + profile_.replica.raft.heartbeat_interval * 3 / 2 > limit;
 }
 
-bool Outages::had_outage(std::uint8_t node, Instant begin, Instant end) const {
+bool Outages::had_outage(std::uint8_t node, Instant begin, Instant end, Duration length) const {
   Duration total{};
   for (const Silence& silence : silences_around(node, begin, end))
     total += silence.end - silence.begin;
-  return has_failed(node, begin, end) || may_exceed(total, kMinOutage);
+  return has_failed(node, begin, end) || may_exceed(total, length);
 }
 
 bool Outages::had_long_absence(std::uint8_t node, Instant begin, Instant end) const {
@@ -78,6 +78,11 @@ bool Outages::had_long_absence(std::uint8_t node, Instant begin, Instant end) co
   for (const Silence& silence : silences_around(node, begin, end)) {
     total += silence.end - silence.begin;
     for (const Silence& leaderless : silences_around(kCluster, silence.begin, silence.end)) {
+      const auto has_restarted = [&](std::uint8_t other) {
+        return has_failed(other, leaderless.end, end);
+      };
+      if (std::ranges::any_of(std::views::iota(std::uint8_t{1}, std::uint8_t{8}), has_restarted))
+        continue;
       const Instant from = std::max(silence.begin, leaderless.begin + noticing);
       total -= std::max(leaderless.end - from, Duration{});
     }

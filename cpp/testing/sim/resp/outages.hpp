@@ -3,6 +3,7 @@
 // guarantees apply. Not thread-safe.
 #pragma once
 
+#include <algorithm>
 #include <array>
 #include <chrono>
 #include <cstdint>
@@ -30,12 +31,17 @@ class Outages {
   // Called when a leader receives a Raft message of its term from `member`.
   void on_message(std::uint8_t leader, const raft::Configuration& members, std::uint8_t member,
                   Instant now);
+  // Called when a leader receives a request for a read index.
+  void on_read_request(std::uint8_t member, Instant now) { nodes_[member].read_requested_at = now; }
   // Called in each iteration of the node. A sole voter is not silent, even while it is paused.
   void on_iteration(std::uint8_t node, bool leads_alone, Instant now);
 
   // A node acts as if it had restarted after a longer absence.
   [[nodiscard]] Duration absence_limit() const;
-  [[nodiscard]] Instant last_contact(std::uint8_t node) const { return nodes_[node].contact; }
+  // The last time at which the node was in contact, or a leader received a read from it.
+  [[nodiscard]] Instant last_contact(std::uint8_t node) const {
+    return std::max(nodes_[node].contact, nodes_[node].read_requested_at);
+  }
   // The silences that have ended, in order. Those of up to two heartbeats are omitted.
   [[nodiscard]] const std::vector<Silence>& silences(std::uint8_t node) const {
     return nodes_[node].silences;
@@ -45,14 +51,17 @@ class Outages {
   // if the node has failed between `begin` and `end`, or may have acted on an outage in that time.
   // Requires: `end` is not in the future.
   //
-  // The outage is a silence above kMinOutage.
-  [[nodiscard]] bool had_outage(std::uint8_t node, Instant begin, Instant end) const;
-  // The outage is an absence above the limit. Time without any leader does not count.
+  // The outage is a silence above `length`.
+  [[nodiscard]] bool had_outage(std::uint8_t node, Instant begin, Instant end,
+                                Duration length = kMinOutage) const;
+  // The outage is an absence above the limit. Time without any leader does not count, unless a
+  // node has restarted since. As a leader, that node can only estimate the absence from its log.
   [[nodiscard]] bool had_long_absence(std::uint8_t node, Instant begin, Instant end) const;
 
  private:
   struct Node {
     Instant contact{};
+    Instant read_requested_at{};
     bool leads_alone = false;
     std::array<Instant, 8> heard_at{};  // from each member, while this node was the leader
     std::vector<Silence> silences;

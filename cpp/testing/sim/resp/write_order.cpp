@@ -62,9 +62,11 @@ std::optional<std::string> WriteOrder::why_forbidden(const Write& write) const {
   const Instant seen_at = write.stream->hang_up_arrived_at();
   if (seen_at - hang_up > kOrderTolerance) return std::nullopt;
   const bool had_left = write.forwarded_at && *write.forwarded_at <= seen_at;
+  const Instant noticed_at = write.stream->data_noticed_at();
+  const Instant arrived_at = noticed_at < seen_at ? noticed_at : write.stream->data_arrived_at();
   for (const Outages::Silence& silence : world_.outages.silences(node)) {
     if (silence.begin > hang_up) break;
-    const Duration delay = silence.end - std::max(silence.begin, write.stream->data_arrived_at());
+    const Duration delay = silence.end - std::max(silence.begin, arrived_at);
     if (delay <= Outages::kMinOutage + kOrderTolerance) continue;
     if (!had_left) return fmt::format("an outage held it for {} ms", to_millis(delay));
     if (write.is_upgraded && silence.end > seen_at + kOrderTolerance)

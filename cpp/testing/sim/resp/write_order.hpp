@@ -4,7 +4,8 @@
 // writes were applied. A write that its client gave up on may follow a later one only within the
 // limits of the guarantee:
 //
-// - No outage of its node has delayed it for half a second.
+// - No outage of its node has delayed it for half a second. A pause does not count if the node then
+//   read the write while its client was still waiting.
 // - It was on its way to the leader over a working link when the client hung up.
 // - The node could not see the hang-up, and was away for less than the absence limit.
 // - The cluster is below feature level 4. The node must then drop only the writes that it holds.
