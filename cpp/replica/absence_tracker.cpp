@@ -28,8 +28,10 @@ void AbsenceTracker::on_heard(NodeId peer, bool is_busy) {
       found->second.heard_until = until;
   } else if (peer == context_.core.leader() && !context_.core.is_stuck()) {
     context_.service.on_contact(until);
-    // A long request or a large frame holds back the reports.
-    if (is_busy && served_until_ != 0)
+    // A long request or a large frame holds back the reports. Just after an outage, the
+    // announcement may be old.
+    const Instant recent = context_.now - context_.service.limits.max_silence;
+    if (is_busy && served_until_ != 0 && !context_.service.may_be_overdue(recent, context_.now))
       served_until_ = std::max(served_until_, timekeeper_.time(context_.now));
   }
 }
@@ -42,15 +44,43 @@ void AbsenceTracker::on_resumed(Duration stall) {
   }
 }
 
+// After a restart, only the log shows until when the cluster has served. It is less exact, because
+// a leader may have committed one entry after an outage, and stepped down before its next report.
+WallMillis AbsenceTracker::known_service() const {
+  return served_until_ != 0 ? served_until_ : context_.state.cluster_time();
+}
+
+void AbsenceTracker::begin_term(Term term, WallMillis served_until) {
+  term_ = term;
+  sequence_ = 0;
+  is_unheard_ = false;
+  absence_before_term_ += std::exchange(absence_in_term_, {});
+  if (served_until_ != 0 && served_until > served_until_) {
+    absence_before_term_ +=
+        std::min<Duration>(kMaxAbsence, milliseconds(served_until - served_until_));
+  }
+  served_until_ = std::max(served_until_, served_until);
+}
+
+void AbsenceTracker::restart_if_long_absence() {
+  // No connection is older than this process.
+  const Duration absence =
+      std::min(absence_before_term_ + absence_in_term_, context_.now - started_at_);
+  if (absence <= std::max(kMinLongAbsence, context_.options.raft.election_timeout_max)) return;
+  if (mutated(Mutant::kAbsenceIgnored)) return;
+  context_.service.on_long_absence(context_.now, absence);
+  absence_before_term_ = absence_in_term_ = {};
+}
+
 // --- on the leader ---
 
 void AbsenceTracker::on_elected() {
-  term_ = context_.core.term();
+  served_before_term_ = std::max(known_service(), voters_served_until_);
+  begin_term(context_.core.term(), served_before_term_);
+  restart_if_long_absence();
+  absence_before_term_ = {};
   members_.clear();
   majority_heard_at_ = next_report_ = context_.now;
-  // After a restart, only the log shows until when the cluster has served.
-  served_before_term_ = std::max(served_until_, context_.state.cluster_time());
-  absence_before_term_ = absence_in_term_ = {};
 }
 
 bool AbsenceTracker::sends_reports() const {
@@ -114,14 +144,18 @@ void AbsenceTracker::advance(bool is_tick) {
     const bool has_returned = check_silence(each.id, majority_before);
     if (!sends_reports() || !(is_due || has_returned)) continue;
     const Member& peer = member(each.id);
-    context_.outbox.send(each.id, ContactReport{term_, peer.needs_ack ? peer.sequence : 0,
-                                                peer.absence, served_until_, served_before_term_});
+    const bool is_unheard = context_.now - peer.heard_until > context_.service.limits.max_silence;
+    context_.outbox.send(each.id,
+                         ContactReport{term_, peer.needs_ack ? peer.sequence : 0, peer.absence,
+                                       served_until_, served_before_term_, is_unheard});
   }
 }
 
 void AbsenceTracker::on_ack(NodeId from, const ContactAck& ack) {
+  voters_served_until_ = std::max(voters_served_until_, ack.served_until);
   const auto found = members_.find(from);
-  if (found == members_.end() || ack != ContactAck{term_, found->second.sequence}) return;
+  if (found == members_.end() || ack.term != term_ || ack.sequence != found->second.sequence)
+    return;
   // The members must learn at once that an outage has ended. They would otherwise take it for an
   // absence if this leader committed a write and then failed.
   if (std::exchange(found->second.needs_ack, false)) next_report_ = Instant::min();
@@ -141,33 +175,25 @@ Duration AbsenceTracker::absence_of(NodeId id) const {
 
 // --- on the other members ---
 
+void AbsenceTracker::on_vote_request(NodeId candidate) {
+  if (sends_reports()) context_.outbox.send(candidate, ContactAck{.served_until = known_service()});
+}
+
 void AbsenceTracker::on_report(NodeId from, const ContactReport& report) {
   if (report.term < term_ || (report.term == term_ && context_.is_leader())) return;
-  if (std::exchange(term_, report.term) != report.term) {
-    sequence_ = 0;
-    absence_before_term_ += std::exchange(absence_in_term_, {});
-    if (served_until_ != 0 && report.served_before_term > served_until_)
-      absence_before_term_ +=
-          std::min<Duration>(kMaxAbsence, milliseconds(report.served_before_term - served_until_));
-  }
-  served_until_ = std::max({served_until_, report.served_until, report.served_before_term});
+  if (report.term > term_) begin_term(report.term, report.served_before_term);
+  served_until_ = std::max(served_until_, report.served_until);
   absence_in_term_ = report.absence;
-  if (report.sequence == 0) {
-    absence_before_term_ = {};
-    return;
-  }
+  is_unheard_ = report.is_unheard;
+  if (report.sequence == 0) absence_before_term_ = {};
+  // No write of this node is accepted while it is unheard, so it acts only once, at the end.
+  if (report.sequence == 0 || is_unheard_) return;
   context_.outbox.send(from, ContactAck{report.term, report.sequence});
   if (std::exchange(sequence_, report.sequence) == report.sequence) return;
   // The leader may decline the writes in flight, and later writes must not overtake them.
   router_.on_peer_lost(from);
   if (report.sequence != ContactReport::kNewTerm) context_.service.on_reported_outage(context_.now);
-  // No connection is older than this process.
-  const Duration absence =
-      std::min(absence_before_term_ + absence_in_term_, context_.now - started_at_);
-  if (absence <= std::max(kMinLongAbsence, context_.options.raft.election_timeout_max)) return;
-  if (mutated(Mutant::kAbsenceIgnored)) return;
-  context_.service.on_long_absence(context_.now, absence);
-  absence_before_term_ = absence_in_term_ = {};
+  restart_if_long_absence();
 }
 
 }  // namespace kvcluster::replica

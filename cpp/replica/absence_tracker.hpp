@@ -7,7 +7,8 @@
 // then accepts was sent by a member that knew of its absence.
 //
 // The leader measures durations on its own clock. Reports also carry the cluster time until which
-// the cluster has served, so that an absence can be measured across a change of the leader.
+// the cluster has served, so that an absence can be measured across a change of the leader. Voters
+// pass that time to a candidate, which may itself have been away or restarted.
 #pragma once
 
 #include <cstdint>
@@ -43,6 +44,9 @@ class AbsenceTracker {
   // --- On the other members.
 
   void on_report(NodeId from, const ContactReport& report);
+  void on_vote_request(NodeId candidate);
+  // Returns true if this node hears its leader, but the leader does not hear this node.
+  [[nodiscard]] bool is_unheard() const { return is_unheard_ && term_ == context_.core.term(); }
 
  private:
   struct Member {
@@ -56,6 +60,10 @@ class AbsenceTracker {
 
   [[nodiscard]] bool sends_reports() const;
   [[nodiscard]] Member& member(NodeId id);
+  [[nodiscard]] WallMillis known_service() const;
+  // Starts `term`, before which the cluster has served until `served_until`.
+  void begin_term(Term term, WallMillis served_until);
+  void restart_if_long_absence();
   void measure_service();
   // Returns true if a silence has just ended.
   [[nodiscard]] bool check_silence(NodeId id, Instant majority_before);
@@ -67,6 +75,8 @@ class AbsenceTracker {
   Term term_;                    // of the latest report, sent or received
   WallMillis served_until_ = 0;  // the latest cluster time at which the cluster is known to serve
 
+  WallMillis voters_served_until_ = 0;  // the highest value that a voter has sent
+
   // Leader only.
   std::map<NodeId, Member> members_;
   Instant majority_heard_at_;
@@ -76,6 +86,7 @@ class AbsenceTracker {
 
   // Other members only. The durations are zero unless the leader waits for an acknowledgement.
   std::uint64_t sequence_ = 0;
+  bool is_unheard_ = false;
   Duration absence_before_term_{};
   Duration absence_in_term_{};
 };

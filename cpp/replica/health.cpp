@@ -82,6 +82,12 @@ Health Replica::diagnose(Instant now) const {
     if (const auto refusal = quota_error()) return {false, "writes are refused: " + *refusal};
     return leader_health(status, core().configuration());
   }
+  if (status.leader != kNoNode && !service().has_leader()) {
+    return {false,
+            fmt::format("this node hears node {}, the leader, but its own messages do not arrive "
+                        "there. Check the network in that direction",
+                        status.leader.value())};
+  }
   if (status.leader != kNoNode) {
     return {false, fmt::format("this node follows node {}, the leader of term {}{}{}",
                                status.leader.value(), status.term.value(),

@@ -190,12 +190,15 @@ struct ContactReport {
   // The latest cluster time at which a leader had a majority, in any term and in an earlier term.
   WallMillis served_until = 0;
   WallMillis served_before_term = 0;
+  bool is_unheard = false;  // the receiver is still silent, so `absence` is not final
   friend bool operator==(const ContactReport&, const ContactReport&) = default;
 };
 
+// Acknowledges a ContactReport. A voter also sends one with term 0 before its vote.
 struct ContactAck {
   Term term{};
   std::uint64_t sequence = 0;
+  WallMillis served_until = 0;  // as far as a voter knows; see ContactReport
   friend bool operator==(const ContactAck&, const ContactAck&) = default;
 };
 

@@ -17,6 +17,7 @@ Status Replica::Impl::on_raft_message(NodeId from, raft::Message message) {
   }
   if (const auto* request = std::get_if<raft::RequestVote>(&message.body)) {
     outbox.send(from, timekeeper.report(request->last_log.term));
+    absences.on_vote_request(from);
   }
   if (const auto* entries = std::get_if<raft::AppendEntries>(&message.body)) {
     lag.on_leader_commit(now, entries->commit_index, state.applied());
@@ -85,6 +86,7 @@ Status Replica::receive(Instant now, NodeId from, PeerMessage message) {
     if (clocks->is_receiving && from != self.core.leader()) self.step(raft::PeerAlive{from});
   } else if (const auto* contact = std::get_if<ContactReport>(&message)) {
     self.absences.on_report(from, *contact);
+    self.update_has_leader();
   } else if (const auto* ack = std::get_if<ContactAck>(&message)) {
     self.absences.on_ack(from, *ack);
   } else if (const auto* used = std::get_if<TimeUsed>(&message)) {

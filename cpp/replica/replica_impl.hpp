@@ -63,11 +63,15 @@ struct Replica::Impl {
   std::optional<raft::Proposed> step(raft::Event event) {
     raft::Effects effects = core.step(now, std::move(event));
     outbox.add(effects);
-    service.set_has_leader(now, core.leader() != kNoNode);
+    update_has_leader();
     if (effects.role_changed) on_role_changed();
     applier.enqueue(std::move(effects.committed));
     read_index.on_outcomes(effects.reads);
     return effects.proposed;
+  }
+
+  void update_has_leader() {
+    service.set_has_leader(now, core.leader() != kNoNode && !absences.is_unheard());
   }
 
   void on_role_changed() {

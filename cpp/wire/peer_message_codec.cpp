@@ -195,6 +195,9 @@ class MessageReader {
     if (std::max(report.served_until, report.served_before_term) > kMaxMillis)
       reject("clock value out of range");
   }
+  void validate(const replica::ContactAck& ack) {
+    if (ack.served_until > kMaxMillis) reject("clock value out of range");
+  }
   // Indices are consecutive and terms never decrease (dissertation, 3.5).
   void validate(const raft::AppendEntries& append) {
     for (raft::EntryId previous = append.prev; const raft::Entry& entry : append.entries) {

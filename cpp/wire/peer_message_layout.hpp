@@ -71,9 +71,12 @@ auto layout(Is<replica::JoinRequest> auto& m) { return Layout(22, m.member); }
 auto layout(Is<replica::UsageReport> auto& m) { return Layout(34, m.hashes); }
 auto layout(Is<replica::TimeUsed> auto& m) { return Layout(35, m.time_us); }
 auto layout(Is<replica::ContactReport> auto& m) {
-  return Layout(37, m.term, m.sequence, m.absence, m.served_until, m.served_before_term);
+  return Layout(37, m.term, m.sequence, m.absence, m.served_until, m.served_before_term,
+                m.is_unheard);
 }
-auto layout(Is<replica::ContactAck> auto& m) { return Layout(38, m.term, m.sequence); }
+auto layout(Is<replica::ContactAck> auto& m) {
+  return Layout(38, m.term, m.sequence, m.served_until);
+}
 auto layout(Is<replica::Busy> auto& m) { return Layout(23, m.elapsed_ms); }
 auto layout(Is<replica::PresenceRequest> auto& m) { return Layout(28, m.sequence, m.kind, m.body); }
 auto layout(Is<replica::PresenceReply> auto& m) {

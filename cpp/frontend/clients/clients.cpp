@@ -15,6 +15,9 @@ constexpr std::size_t kMinDrainBatch = 5;
 // Time allowed on shutdown for pops to be confirmed and pipelines to finish. Clients resend an
 // interrupted pipeline in full.
 constexpr Duration kDrainGrace = std::chrono::milliseconds(1500);
+// A client that is still there this long after an outage has not given up. A bulk load may
+// half-close its connection minutes later.
+constexpr Duration kMaxThrottledAge = std::chrono::seconds(2);
 
 }  // namespace
 
@@ -58,7 +61,16 @@ std::size_t Clients::on_input(std::uint64_t id, BytesView bytes) {
   client.last_used = ++lru_clock_;
   client.socket->schedule_flush();
   const std::uint64_t watches = parts_.listeners.watches.added();
+  // The replica would take input that is parsed after an outage for new requests.
+  if (view_.service().is_overdue(client.throttled_since) && client.socket->has_hung_up())
+    client.connection.close(CloseReason::kHangUp);
   const std::size_t consumed = client.flow == Flow::kBuffering ? 0 : client.connection.feed(bytes);
+  if (consumed < bytes.size()) {
+    const Instant now = view_.now();
+    client.throttled_since = std::clamp(client.throttled_since, now - kMaxThrottledAge, now);
+  } else {
+    client.throttled_since = Instant::max();
+  }
   if (parts_.listeners.watches.added() != watches) waiting_.schedule_push_changes();
   if (client.connection.client().rdb.source && !client.connection.queue().empty())
     rdb_transfers_.add(id);

@@ -33,6 +33,8 @@ struct ConnectedClient {
   std::uint64_t last_used = 0;  // logical time of the last input, for LRU eviction
   bool authenticated;           // as of the last after_progress()
   Flow flow = Flow::kReading;
+  // Since when some input has been waiting to be parsed.
+  Instant throttled_since = Instant::max();
   bool resume_scheduled = false;  // input is paused until Clients::poll() resumes it
   bool has_new_messages = false;  // since the output limit was last checked
   bool was_blocked = false;       // blocked on a key, as of the last after_progress()

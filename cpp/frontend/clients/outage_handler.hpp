@@ -32,7 +32,7 @@ class OutageHandler {
   void check_for_recovery();
   // The connection may have waited in the kernel's queue during an outage.
   void on_accepted(ConnectedClient& client);
-  // A request has timed out or found no leader. `wait` describes its client.
+  // A request has failed. `wait` describes its client.
   void on_request_failed(replica::Completion::Outcome outcome, replica::ClientWait wait);
 
  private:

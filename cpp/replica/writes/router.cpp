@@ -331,9 +331,17 @@ Instant Router::extended_if_led(Instant deadline) const {
   return context_.service.has_leader() ? context_.timeouts.extended(deadline) : deadline;
 }
 
+// The service state does not show every delay of a write that waits for a leader. A former leader
+// can still be in contact, and the input of a pause is read over several iterations.
 bool Router::check_overdue(QueuedWrite& write) const {
-  return write.is_overdue |= context_.service.is_overdue(write.origin.arrived_at) ||
-                             extended_if_led(write.leader_deadline) <= context_.now;
+  const ServiceState& service = context_.service;
+  const Duration max_silence = service.limits.max_silence;
+  write.is_overdue |= service.is_overdue(write.origin.arrived_at);
+  write.is_overdue |= extended_if_led(write.leader_deadline) <= context_.now;
+  if (context_.is_leader()) return write.is_overdue;
+  const Instant started_at = write.leader_deadline - context_.options.election_wait;
+  return write.is_overdue |= extended_if_led(started_at + max_silence) <= context_.now ||
+                             write.origin.arrived_at <= service.outage_ended_at() + max_silence;
 }
 
 // Drops the overdue writes of clients that have hung up, and their later writes. The sequencer then

@@ -136,6 +136,44 @@ TEST(Absence, TimeUntilTheLastWriteCountsAfterTheOthersRestart) {
   EXPECT_EQ(cluster.restarted(), Ids{3});
 }
 
+// Node 3 is away. Either it or the restarted node 1 wins the election, and only node 2 knows more.
+TEST(Absence, VotersTellTheNextLeaderHowLongTheClusterHasServed) {
+  for (const std::uint64_t winner : {1U, 3U}) {
+    Absences cluster;
+    cluster.isolate(3);
+    cluster.run_ms(4000);
+    cluster.should_drop = [](const PeerMessage& message) {
+      const auto* const raft = std::get_if<raft::Message>(&message);
+      return raft != nullptr && raft->from == NodeId(2) &&
+             std::holds_alternative<raft::RequestVote>(raft->body);
+    };
+    cluster.crash(1);
+    winner == 1 ? cluster.start(1) : cluster.heal(3);
+    ASSERT_EQ(cluster.wait_for_leader(), winner);
+    winner == 1 ? cluster.heal(3) : cluster.start(1);
+    cluster.run_ms(1000);
+    EXPECT_EQ(cluster.restarted(), Ids{3}) << "winner " << winner;
+  }
+}
+
+TEST(Absence, MemberThatIsNotHeardHasNoLeaderAndRestartsAtTheEnd) {
+  Absences cluster;
+  cluster.should_drop = [](const PeerMessage& message) {
+    const auto* const raft = std::get_if<raft::Message>(&message);
+    if (raft != nullptr) return raft->from == NodeId(3);
+    const auto* const clocks = std::get_if<ClockReport>(&message);
+    return clocks != nullptr && !clocks->is_leader;
+  };
+  cluster.run_ms(4000);
+  EXPECT_FALSE(cluster.at(3).service().has_leader());
+  EXPECT_TRUE(cluster.at(3).diagnose(cluster.now()).message.contains("do not arrive"));
+  EXPECT_EQ(cluster.restarted(), Ids{});
+  cluster.should_drop = [](const PeerMessage&) { return false; };
+  cluster.run_ms(1000);
+  EXPECT_TRUE(cluster.at(3).service().has_leader());
+  EXPECT_EQ(cluster.restarted(), Ids{3});
+}
+
 TEST(Absence, RestartedMemberKeepsItsNewConnections) {
   Absences cluster;
   cluster.crash(2);

@@ -87,9 +87,9 @@ TEST(PeerFrame, CompatibleWithFeatureLevel1) {
 }
 
 TEST(PeerFrame, ContactMessagesHaveAFixedEncoding) {
-  const Bytes frame = build_frame(
-      {replica::ContactReport{Term(1), 2, Duration(3), 4, 5}, replica::ContactAck{Term(6), 7}});
-  EXPECT_EQ(frame, wrap_in_frame(Bytes{37, 1, 2, 3, 4, 5, 38, 6, 7}));
+  const Bytes frame = build_frame({replica::ContactReport{Term(1), 2, Duration(3), 4, 5, true},
+                                   replica::ContactAck{Term(6), 7, 8}});
+  EXPECT_EQ(frame, wrap_in_frame(Bytes{37, 1, 2, 3, 4, 5, 1, 38, 6, 7, 8}));
 }
 
 TEST(PeerFrame, RejectsContactReportWithTimeOutOfRange) {
@@ -99,6 +99,7 @@ TEST(PeerFrame, RejectsContactReportWithTimeOutOfRange) {
         ContactReport{.served_before_term = UINT64_MAX}}) {
     EXPECT_FALSE(decode(build_frame({report})));
   }
+  EXPECT_FALSE(decode(build_frame({replica::ContactAck{.served_until = UINT64_MAX}})));
 }
 
 TEST(PeerFrame, BatchRoundTrip) {

@@ -83,10 +83,11 @@ class RandomPeerMessage {
       case 22:
         return replica::ExecutionReport{number(), Duration(random_.below(1U << 30U))};
       case 23:
-        return replica::ContactReport{Term(number()), number(), Duration(random_.below(1U << 30U)),
-                                      number() >> 12U, number() >> 12U};
+        return replica::ContactReport{
+            Term(number()),  number(),        Duration(random_.below(1U << 30U)),
+            number() >> 12U, number() >> 12U, random_.chance(1, 2)};
       case 24:
-        return replica::ContactAck{Term(number()), number()};
+        return replica::ContactAck{Term(number()), number(), number() >> 12U};
       default:
         return replica::GenesisOffer{genesis(), entry_id(), configuration()};
     }
