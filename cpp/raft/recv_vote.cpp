@@ -8,6 +8,9 @@
 namespace kvcluster::raft {
 
 void Core::Impl::receive_vote_request(const Message& message, const RequestVote& request) {
+  // The leader asks for votes only after it has stepped down. Its other messages, such as declined
+  // writes, could otherwise keep this node from granting the vote that a bare majority needs.
+  if (message.from == leader && message.term > term) leader = kNoNode;
   if (request.pre_vote) {
     handle_pre_vote(message.from, message.term, request);
     return;

@@ -49,6 +49,16 @@ bool grants_pre_vote(Cluster& cluster, unsigned voter, unsigned candidate) {
                 {.last_log = {}, .pre_vote = true});
 }
 
+TEST(RaftLease, PreVoteOfTheLeaderItselfWaitsOnlyForItsLease) {
+  for (const bool has_lease : {false, true}) {
+    Cluster cluster = has_lease ? Cluster(with_leases()) : Cluster({});
+    cluster.elect(1);
+    cluster.write(1, "a");
+    EXPECT_FALSE(grants_pre_vote(cluster, 2, 3));
+    EXPECT_EQ(grants_pre_vote(cluster, 2, 1), !has_lease);
+  }
+}
+
 TEST(RaftLease, ReadSendsNoMessages) {
   Cluster cluster(with_leases());
   cluster.elect(1);
