@@ -30,8 +30,13 @@ void PopLedger::return_all() {
 }
 
 bool PopLedger::has_overdue_confirmation() const {
-  return std::ranges::any_of(pops_ | std::views::values, [this](const Pop& pop) {
-    return !pop.is_returned && view_.service().is_overdue(pop.due);
+  constexpr Duration kMinOutage = replica::ServiceState::kMinOutage;
+  const replica::ServiceState& service = view_.service();
+  return std::ranges::any_of(pops_ | std::views::values, [&](const Pop& pop) {
+    if (pop.is_returned || pop.due > view_.now()) return false;
+    // The outage may have begun before the confirmation fell due, or may not be detected yet.
+    return service.is_overdue(pop.due - kMinOutage) ||
+           (!service.has_leader() && view_.now() - pop.due > kMinOutage);
   });
 }
 
