@@ -34,6 +34,8 @@ Task RespWorkloads::watch_keys(RespClient& client) {
     co_await client.sleep_up_to(std::chrono::milliseconds(300));
     client.maybe_reconnect();
     const Bytes key = current_key(fmt::format("w{}", random.below(4)));
+    // WATCH can fail with LOADING only on a connection that has sent a KV.* command.
+    if (client.connection() % 2 == 0) co_await client.call("KV.MININDEX", 0);
     Interval watch{now()};
     Response response = co_await client.call("WATCH", key);
     watch = {watch.sent, now(), response.outcome()};  // some libraries ignore an error

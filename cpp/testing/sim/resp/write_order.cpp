@@ -34,12 +34,15 @@ Bytes WriteOrder::next_element(const RespClient& client, const Bytes& key) {
 }
 
 void WriteOrder::on_abandoned(const RespClient& client) {
+  const Host& host = client.host();
+  const bool is_leader = host.is_serving() && host.replica().core().role() == raft::Role::kLeader;
   std::optional<Instant> sent_at;
   for (Write& write : writes_ | std::views::reverse) {
     if (sent_at && write.sent_at != sent_at) break;
     if (write.stream != client.stream()) continue;
     sent_at = write.sent_at;
     write.abandoned_at = world_.scheduler.now();
+    write.is_on_leader = is_leader;
   }
 }
 
@@ -63,13 +66,16 @@ std::optional<std::string> WriteOrder::why_forbidden(const Write& write) const {
   if (seen_at - hang_up > kOrderTolerance) return std::nullopt;
   const bool had_left = write.forwarded_at && *write.forwarded_at <= seen_at;
   const Instant noticed_at = write.stream->data_noticed_at();
+  if (write.is_on_leader && noticed_at < seen_at && (had_left || !write.forwarded_at))
+    return std::nullopt;
   const Instant arrived_at = noticed_at < seen_at ? noticed_at : write.stream->data_arrived_at();
   for (const Outages::Silence& silence : world_.outages.silences(node)) {
     if (silence.begin > hang_up) break;
     const Duration delay = silence.end - std::max(silence.begin, arrived_at);
     if (delay <= Outages::kMinOutage + kOrderTolerance) continue;
     if (!had_left) return fmt::format("an outage held it for {} ms", to_millis(delay));
-    if (write.is_upgraded && silence.end > seen_at + kOrderTolerance)
+    if (write.is_upgraded && *write.forwarded_at >= silence.begin &&
+        silence.end > seen_at + kOrderTolerance)
       return fmt::format("an outage held it for {} ms on its way to the leader", to_millis(delay));
   }
   return std::nullopt;

@@ -6,7 +6,7 @@
 //
 // - No outage of its node has delayed it for half a second. A pause does not count if the node then
 //   read the write while its client was still waiting.
-// - It was on its way to the leader over a working link when the client hung up.
+// - It had reached the leader, or was on its way over a working link, when the client hung up.
 // - The node could not see the hang-up, and was away for less than the absence limit.
 // - The cluster is below feature level 4. The node must then drop only the writes that it holds.
 //
@@ -52,6 +52,7 @@ class WriteOrder {
     Instant sent_at;
     bool is_upgraded = false;  // its node had applied feature level 4
     std::optional<Instant> abandoned_at{};
+    bool is_on_leader = false;              // its node was the leader when it was abandoned
     std::optional<Instant> forwarded_at{};  // the last time
   };
 
