@@ -33,7 +33,7 @@ bool PopLedger::has_overdue_confirmation() const {
   constexpr Duration kMinOutage = replica::ServiceState::kMinOutage;
   const replica::ServiceState& service = view_.service();
   return std::ranges::any_of(pops_ | std::views::values, [&](const Pop& pop) {
-    if (pop.is_returned || pop.due > view_.now()) return false;
+    if (pop.is_returned || pop.due == Instant::max()) return false;
     // The outage may have begun before the confirmation fell due, or may not be detected yet.
     return service.is_overdue(pop.due - kMinOutage) ||
            (!service.has_leader() && view_.now() - pop.due > kMinOutage);
