@@ -124,8 +124,13 @@ void ClientStream::receive(std::size_t segments) {
     is_reset_ = kind == Segment::Kind::kReset || (is_client_gone_ && !send_buffer_.empty());
   }
   if (!host_.paused()) return on_readable();
-  if (!std::exchange(read_deferred_, true))
-    world_.scheduler.call_at(now, host_.id(), [self = shared_from_this()] { self->on_readable(); });
+  if (std::exchange(read_deferred_, true)) return;
+  world_.scheduler.call_at(now, host_.id(), [self = shared_from_this()] {
+    if (self->random_.chance(1, 2)) return self->on_readable();
+    // A resumed node needs several event loop iterations to read all of its sockets.
+    self->world_.scheduler.call_at(self->world_.scheduler.now() + self->latency(), self->host_.id(),
+                                   [self] { self->on_readable(); });
+  });
 }
 
 void ClientStream::on_readable() {
