@@ -113,7 +113,10 @@ void OutageHandler::on_request_failed(replica::Completion::Outcome outcome,
                 "because they could overtake its later writes");
   }
   // The request may have been a worker's attempt to record its job, which the worker then drops.
-  if (wait == replica::ClientWait::kOutage && parts_.pops.has_overdue_confirmation()) return_pops();
+  // On a stopping node, Redis clients wait only for an election too.
+  const bool may_drop_job = wait == replica::ClientWait::kOutage ||
+                            (wait == replica::ClientWait::kElection && is_stopping(view_.phase()));
+  if (may_drop_job && parts_.pops.has_overdue_confirmation()) return_pops();
 }
 
 void OutageHandler::return_pops() {
