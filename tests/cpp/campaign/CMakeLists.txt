@@ -26,7 +26,7 @@ foreach(mutant IN ITEMS
         MessagesReordered InvalidationOvertakes PopConfirmedEarly LiveOwnerPopsReturned
         HangUpDropsInput NilWithoutTimeout PopSentAfterHangUp WriteOvertakesConfirmation
         ChangedKeyEvicted ReadFindsDueKey ReadIndexWithoutTime SecondClusterServes
-        FollowerReadsUnreported MajorityForms FollowerReadBeforeNoop ClientsStay
+        MajorityForms FollowerReadBeforeNoop ClientsStay
         SubscribeGetsLoading AbandonedWriteRuns UnreadInputRuns StaleForwardAccepted AbsenceIgnored
         OutageConfirmsPop ConfirmationWithoutMajority)
   add_test(NAME Mutants.SimulatorFinds${mutant}
@@ -34,3 +34,8 @@ foreach(mutant IN ITEMS
   set_tests_properties(Mutants.SimulatorFinds${mutant}
                        PROPERTIES TIMEOUT ${KVCLUSTER_TEST_TIMEOUT_S})
 endforeach()
+# Few seeds have a cache that followers read under a stable leader.
+add_test(NAME Mutants.SimulatorFindsFollowerReadsUnreported
+         COMMAND kv_sim_mutants --first 595 --seeds 100 --seconds 30 --jobs 2 FollowerReadsUnreported)
+set_tests_properties(Mutants.SimulatorFindsFollowerReadsUnreported
+                     PROPERTIES TIMEOUT ${KVCLUSTER_TEST_TIMEOUT_S})

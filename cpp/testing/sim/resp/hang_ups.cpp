@@ -27,12 +27,13 @@ Task RespWorkloads::send_and_hang_up(RespClient& client) {
     client.disconnect();
     const auto stream = client.stream();
     while (stream->is_served()) co_await client.sleep(kSampleInterval);
+    client.connect();
+    const Response count = co_await client.call("GETDEL", key);
+    // A write can still be pending after its connection has closed.
     Host& host = stream->host();
     const bool may_be_incomplete = stream->id() == 0 ||
                                    world_.outages.had_outage(host.id(), begin, now()) ||
                                    host.frontend().has_refused(stream->id(), begin);
-    client.connect();
-    const Response count = co_await client.call("GETDEL", key);
     if (may_be_incomplete || !count.ok() || to_number(*count.reply) == increments) continue;
     client.report(Check::kHangUps, fmt::format("{} of {} increments of {} were run",
                                                to_number(*count.reply), increments, key));
