@@ -44,7 +44,9 @@ std::vector<replica::Outgoing> HostFrontend::poll() {
   const bool leads_alone =
       is_leader() && raft::quorum_value(host_.replica().core().configuration(), is_self);
   world.outages.on_iteration(host_.id(), leads_alone, world.scheduler.now());
-  if (phase() != node::Phase::kServing || frontend::leader_error(*this))
+  // A majority can be in contact and still commit nothing, as while a follower needs a snapshot.
+  if (phase() != node::Phase::kServing || frontend::leader_error(*this) ||
+      host_.replica().core().is_stuck())
     refused_at_ = world.scheduler.now();
   return clients_.poll(now());
 }
