@@ -34,7 +34,11 @@ Bytes WriteOrder::next_element(const RespClient& client, const Bytes& key) {
 }
 
 void WriteOrder::on_abandoned(const RespClient& client) {
-  const Host& host = client.host();
+  Host& host = client.host();
+  // A follower with a hung disk may stop answering in Raft, while its requests still reach the
+  // leader. It then lags, which is not an outage.
+  const Duration silence = world_.scheduler.now() - world_.outages.last_contact(host.id());
+  if (host.workers().hung() && silence <= Outages::kMinOutage) return;
   const bool is_leader = host.is_serving() && host.replica().core().role() == raft::Role::kLeader;
   std::optional<Instant> sent_at;
   for (Write& write : writes_ | std::views::reverse) {
