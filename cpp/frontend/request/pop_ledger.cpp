@@ -36,7 +36,7 @@ bool PopLedger::has_overdue_confirmation() const {
     if (pop.is_returned || pop.due == Instant::max()) return false;
     // The outage may have begun before the confirmation fell due, or may not be detected yet.
     return service.is_overdue(pop.due - kMinOutage) ||
-           view_.now() >= service.election_deadline(pop.due);
+           view_.now() >= std::max(service.election_deadline(pop.due), pop.due + kMinOutage);
   });
 }
 
