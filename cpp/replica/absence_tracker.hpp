@@ -1,4 +1,4 @@
-// Tells each member for how long the cluster has served without it.
+// Reports to each member for how long the cluster has served without it.
 //
 // The clients of a silent member give up, and send newer writes to other nodes. The member cannot
 // know that this has happened, and its forwarded writes may still be in a socket. After a silence,

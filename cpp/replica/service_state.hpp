@@ -65,7 +65,7 @@ class ServiceState {
   void on_resumed(Instant now, Duration stall);
   // The leader has reported that it could not serve this node for longer than `max_silence`.
   void on_reported_outage(Instant now);
-  // The cluster has served without this node for so long that the node must act as if restarted.
+  // The absence has exceeded the limit above which the node must act as if it had restarted.
   void on_long_absence(Instant now, Duration absence);
   // Detects outages. Must be called in each iteration, after on_resumed() and before any write is
   // routed.
