@@ -27,6 +27,11 @@ void AbsenceTracker::on_heard(NodeId peer, bool is_busy) {
     if (const auto found = members_.find(peer); found != members_.end())
       found->second.heard_until = until;
   } else if (peer == context_.core.leader() && !context_.core.is_stuck()) {
+    // A follower whose disk hangs still hears the leader, but cannot follow it. The announcement of
+    // a long request may arrive during an ordinary sync, and must then still extend the contact.
+    const Index last_index = context_.core.last_index();
+    if (!is_busy && context_.core.durable_index() < std::min(must_sync_to_, last_index)) return;
+    must_sync_to_ = last_index;
     context_.service.on_contact(until);
     // A long request or a large frame holds back the reports. Just after an outage, the
     // announcement may be old.

@@ -76,6 +76,7 @@ class AbsenceTracker {
   WallMillis served_until_ = 0;  // the latest cluster time at which the cluster is known to serve
 
   WallMillis voters_served_until_ = 0;  // the highest value that a voter has sent
+  Index must_sync_to_;                  // the end of the log at this node's last contact
 
   // Leader only.
   std::map<NodeId, Member> members_;

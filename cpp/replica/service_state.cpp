@@ -32,6 +32,8 @@ void ServiceState::check(Instant now) {
     overdue_until_ = std::max(overdue_until_, recent);
     if (contact_until_ >= recent) outage_ended_at_ = now;
   }
+  // What was pending at the end of an outage becomes overdue if it has to wait further.
+  overdue_until_ = std::max(overdue_until_, std::min(outage_ended_at_, recent));
   // If the event loop has stopped, even a request that has just been read may be old. A report does
   // not say why the node was silent, so it has the same effect.
   const bool was_stopped =

@@ -3,8 +3,8 @@
 //
 // Two conditions are measured. The time *without a leader* decides how long requests wait. The time
 // *without contact* also covers a leader that has failed but is not suspected yet, and decides
-// which requests an outage has delayed. A follower has contact while it hears from its leader, and
-// a leader while it hears from a majority.
+// which requests an outage has delayed. A follower has contact while it hears from its leader and
+// syncs its entries. A leader has contact while it hears from a majority.
 //
 // Thread-safety: none.
 #pragma once

@@ -34,7 +34,7 @@ void OutageHandler::poll(Instant now) {
   if (!is_unavailable(view_) || is_stopping(view_.phase())) return next_closing_.reset();
   if (!next_closing_) {
     next_closing_ = now + kUnavailableGrace;
-    return_pops();
+    return_pops(PopLedger::Scope::kAll);
   }
   if (now < *next_closing_) return;
   next_closing_ = now + kClosingInterval;
@@ -75,7 +75,7 @@ void OutageHandler::check_for_recovery() {
 
 // The fault may also have hidden a hang-up, or may still delay a write in the client's kernel.
 void OutageHandler::act_as_restarted() {
-  return_pops();
+  return_pops(PopLedger::Scope::kAll);
   bool has_closed = false;
   for_each_client([&](ConnectedClient& client) {
     const ClientState& state = client.connection.client();
@@ -116,15 +116,14 @@ void OutageHandler::on_request_failed(replica::Completion::Outcome outcome,
   // On a stopping node, Redis clients wait only for an election too.
   const bool may_drop_job = wait == replica::ClientWait::kOutage ||
                             (wait == replica::ClientWait::kElection && is_stopping(view_.phase()));
-  if (may_drop_job && parts_.pops.has_overdue_confirmation()) return_pops();
+  if (may_drop_job) return_pops(PopLedger::Scope::kOverdue);
 }
 
-void OutageHandler::return_pops() {
+void OutageHandler::return_pops(PopLedger::Scope scope) {
   if (mutated(Mutant::kOutageConfirmsPop)) return;
-  if (parts_.pops.size() == 0) return;
-  parts_.pops.return_all();
+  if (!parts_.pops.return_pops(scope)) return;
   for_each_client([](ConnectedClient& client) {
-    if (client.connection.has_pending_pop()) client.connection.abandon(CloseReason::kPopReturned);
+    if (client.connection.has_returned_pop()) client.connection.abandon(CloseReason::kPopReturned);
   });
 }
 

@@ -38,7 +38,7 @@ class OutageHandler {
  private:
   void for_each_client(absl::FunctionRef<void(ConnectedClient&)> action);
   void act_as_restarted();
-  void return_pops();
+  void return_pops(PopLedger::Scope scope);
   void close_redis_clients(Instant now);
 
   ClientHost& host_;

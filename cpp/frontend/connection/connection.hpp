@@ -60,7 +60,7 @@ class Connection {
 
   [[nodiscard]] bool is_abandoned() const { return is_abandoned_; }
   [[nodiscard]] bool has_written() const { return submitter_.has_written(); }
-  [[nodiscard]] bool has_pending_pop() const { return pops_.is_pending(); }
+  [[nodiscard]] bool has_returned_pop() const { return pops_.is_returned(); }
   // Whether the pending commands wait for a leader for longer than an election takes.
   [[nodiscard]] bool waits_through_outage() const;
   // Returns the line of CLIENT LIST, CLIENT INFO and ACL LOG, with Redis's field names.

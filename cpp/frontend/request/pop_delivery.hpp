@@ -34,8 +34,8 @@ class PopDelivery {
   void on_closed();
 
   [[nodiscard]] bool is_sending() const { return step_ == Step::kQueued || step_ == Step::kOutput; }
-  [[nodiscard]] bool is_pending() const {
-    return step_ != Step::kNone && ledger_.is_pending(index_);
+  [[nodiscard]] bool is_returned() const {
+    return step_ != Step::kNone && ledger_.is_returned(index_);
   }
   // Returns true if the write at `index` follows a pop whose element may still be returned.
   [[nodiscard]] bool is_unconfirmed_at(Index index) const;

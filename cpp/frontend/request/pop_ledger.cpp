@@ -25,19 +25,23 @@ void PopLedger::settle(kv::SettledPop pop, Duration delay) {
   next_poll_ = std::min(next_poll_, found->second.due);
 }
 
-void PopLedger::return_all() {
-  for (const auto& [index, pop] : pops_) settle({index, /*is_returned=*/true});
+bool PopLedger::return_pops(Scope scope) {
+  bool has_returned = false;
+  for (const auto& [index, pop] : pops_) {
+    if (scope == Scope::kOverdue && !is_overdue(pop)) continue;
+    settle({index, /*is_returned=*/true});
+    has_returned = true;
+  }
+  return has_returned;
 }
 
-bool PopLedger::has_overdue_confirmation() const {
+bool PopLedger::is_overdue(const Pop& pop) const {
   constexpr Duration kMinOutage = replica::ServiceState::kMinOutage;
   const replica::ServiceState& service = view_.service();
-  return std::ranges::any_of(pops_ | std::views::values, [&](const Pop& pop) {
-    if (pop.is_returned || pop.due == Instant::max()) return false;
-    // The outage may have begun before the confirmation fell due, or may not be detected yet.
-    return service.is_overdue(pop.due - kMinOutage) ||
-           view_.now() >= std::max(service.election_deadline(pop.due), pop.due + kMinOutage);
-  });
+  if (pop.is_returned || pop.due == Instant::max()) return false;
+  // The outage may have begun before the confirmation fell due, or may not be detected yet.
+  return service.is_overdue(pop.due - kMinOutage) ||
+         view_.now() >= std::max(service.election_deadline(pop.due), pop.due + kMinOutage);
 }
 
 void PopLedger::confirm_before_last_request(Index index) {

@@ -38,10 +38,15 @@ class PopLedger {
   [[nodiscard]] bool is_pending(Index index) const { return pops_.contains(index) && is_enabled(); }
   // Settles a registered pop after `delay`, unless it is already being returned.
   void settle(kv::SettledPop pop, Duration delay = {});
-  // Returns the elements of all registered pops.
-  void return_all();
-  // Returns true if an outage has delayed a timed confirmation.
-  [[nodiscard]] bool has_overdue_confirmation() const;
+  enum class Scope : std::uint8_t {
+    kAll,
+    kOverdue,  // the pops whose timed confirmation an outage has delayed
+  };
+  // Returns the elements of these registered pops. The result is false if there are none.
+  [[nodiscard]] bool return_pops(Scope scope);
+  [[nodiscard]] bool is_returned(Index index) const {
+    return is_pending(index) && pops_.at(index).is_returned;
+  }
   // Inserts a confirmation before the last request of the batch, as a request of its connection.
   // Requires: is_pending(index).
   void confirm_before_last_request(Index index);
@@ -66,6 +71,7 @@ class PopLedger {
     bool is_confirming = false;  // is in confirmations_
   };
 
+  [[nodiscard]] bool is_overdue(const Pop& pop) const;
   void adopt_orphans(const kv::StateMachine& state);
   void on_settled(Index index);
   void submit_settlement(Instant now);

@@ -66,6 +66,8 @@ struct World {
   Outages outages{profile};
   // Observes each request that a node sends to the leader.
   std::function<void(BytesView)> on_forwarded{};
+  // Observes each such request when it arrives at a leader, and the time of its election.
+  std::function<void(BytesView, Instant)> on_forward_arrived{};
 };
 
 class Host final : public PeerHandler,

@@ -169,6 +169,9 @@ void Host::on_message(NodeId from, const replica::PeerMessage& message) {
   frontend_->clients().presence().receive(from, message);
   const auto* const raft_message = std::get_if<raft::Message>(&message);
   const bool leads = is_serving() && replica().core().role() == raft::Role::kLeader;
+  const replica::Forward* const forward = replica::as_forward(message);
+  if (leads && forward != nullptr && world_.on_forward_arrived)
+    world_.on_forward_arrived(forward->request.view(), frontend_->elected_at());
   if (leads && std::holds_alternative<replica::ReadIndexRequest>(message))
     world_.outages.on_read_request(static_cast<std::uint8_t>(from.value()), world_.scheduler.now());
   if (leads && raft_message != nullptr && raft_message->term == term()) {

@@ -207,6 +207,7 @@ void Cluster::begin_fault(std::uint64_t number) {
       break;
     case FaultKind::kHungDisk:
       victim.workers().set_hung(true);
+      world_.outages.on_disk_hung(fault.node, scheduler_.now());
       needs_end = true;
       break;
     case FaultKind::kFullDisk: {
@@ -314,6 +315,7 @@ void Cluster::end_fault(std::uint64_t number) {
       return victim.workers().set_sync_delay({});
     case FaultKind::kHungDisk:
       victim.workers().set_hung(false);
+      world_.outages.on_disk_resumed(fault.node, scheduler_.now());
       return victim.resume_disk();
     case FaultKind::kFullDisk:
       if (--full_disks_[fault.node] == 0) victim.disk().set_capacity(UINT64_MAX);

@@ -161,6 +161,19 @@ TEST_F(UnconfirmedPop, IsReturnedIfAnOutageFailsAWriteOnAnotherConnection) {
   }
 }
 
+TEST_F(UnconfirmedPop, ReturnsWithoutAPopThatIsNotDueYet) {
+  lose_majority();
+  release();
+  TestClient& later = connect();
+  EXPECT_EQ(call(later, "RPUSH other y; BLPOP other 0"), "1 [other y]");
+  holds_requests = true;
+  connect_with("SET done 1");
+  while (!held.empty()) complete(Outcome::kUncertain);
+  EXPECT_EQ(jobs_after_recovery(), "[x]");
+  EXPECT_FALSE(worker.is_open);
+  EXPECT_EQ(call(later, "LLEN other"), "0");
+}
+
 TEST_F(UnconfirmedPop, IsNotReturnedIfTheWriteOfAnotherClientIsDropped) {
   lose_majority();
   connect_with("SET k v").has_hung_up = true;

@@ -53,6 +53,21 @@ TEST(Absence, ShortSilenceIsNoOutage) {
   EXPECT_EQ(cluster.had_outage(), Ids{});
 }
 
+TEST(Absence, HungDiskIsAnOutageOfAFollower) {
+  for (const std::int64_t sync_ms : {300, 900}) {
+    Absences cluster;
+    cluster.hold_disk(2);
+    cluster.call(1, {"SET", "k", "v"});
+    cluster.run_ms(sync_ms);
+    EXPECT_EQ(cluster.at(2).service().is_overdue(cluster.now() - std::chrono::milliseconds(700)),
+              sync_ms > 500);
+    cluster.release_disk(2);
+    cluster.run_ms(1000);
+    EXPECT_EQ(cluster.had_outage(), sync_ms > 500 ? Ids{2} : Ids{});
+    EXPECT_EQ(cluster.restarted(), Ids{});
+  }
+}
+
 TEST(Absence, ShortAbsencesDoNotAddUp) {
   Absences cluster;
   for (int i = 0; i < 3; ++i) cluster.pause_for_ms({2}, 1800);

@@ -59,10 +59,21 @@ TEST_F(ServiceStateTest, OutageMakesRequestsOverdueAfterHalfASecond) {
   EXPECT_TRUE(service.is_overdue(time(1500)));
   EXPECT_FALSE(service.is_overdue(time(1501)));
   EXPECT_EQ(service.outage_ended_at(), Instant::min());
-  run_until(5000, true);
+  run_until(2050, true);
   EXPECT_EQ(service.outage_ended_at(), time(2050));
   EXPECT_TRUE(service.is_overdue(time(1550)));
   EXPECT_FALSE(service.is_overdue(time(1551)));
+}
+
+TEST_F(ServiceStateTest, DelayAfterAnOutageAddsToTheDelayDuringIt) {
+  run_until(1000, true);
+  run_until(2000, false);
+  run_until(2300, true);
+  EXPECT_TRUE(service.is_overdue(time(1800)));
+  EXPECT_FALSE(service.is_overdue(time(1801)));
+  run_until(5000, true);
+  EXPECT_TRUE(service.is_overdue(time(2050)));
+  EXPECT_FALSE(service.is_overdue(time(2051)));
 }
 
 TEST_F(ServiceStateTest, PauseMakesUnreadRequestsOverdue) {

@@ -56,6 +56,18 @@ TEST_F(OutagesTest, AnOldOutageExcusesNothing) {
   EXPECT_FALSE(had_outage(5, 5000));
 }
 
+TEST_F(OutagesTest, HungDiskIsAnOutageButNoAbsence) {
+  outages_.on_disk_hung(5, at_ms(0));
+  run_until(300, {2, 3, 4, 5});
+  EXPECT_FALSE(had_outage(5, 0));
+  run_until(3000, {2, 3, 4, 5});
+  EXPECT_TRUE(had_outage(5, 2900));
+  EXPECT_FALSE(had_long_absence(5));
+  outages_.on_disk_resumed(5, at_ms(now_ms_));
+  run_until(8000, {2, 3, 4, 5});
+  EXPECT_FALSE(had_outage(5, 5000));
+}
+
 TEST_F(OutagesTest, LossOfTheMajorityIsAnOutageButNoAbsence) {
   run_until(1000, {2, 3, 4, 5});
   run_until(9000, {2});

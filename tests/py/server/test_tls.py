@@ -486,16 +486,15 @@ def test_invalid_certificate_fails_startup(
     flags += ["--tls-key-file", authority.directory / key] if key else []
     command = [find_binary("kvstore"), "--port", "0", "--data-dir", tmp_path / "data", *flags]
     result = subprocess.run(command, capture_output=True, text=True, timeout=30)
-    assert result.returncode == 2
+    assert (result.returncode, len(result.stderr.splitlines())) == (2, 1)
     assert expected in result.stderr
-    assert len(result.stderr.splitlines()) == 1
 
 
 def test_cacert_replaces_system_cas(
     tls_cluster: LocalCluster, authority: Authority, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("SSL_CERT_FILE", str(tls_cluster.authority.file))
-    connect_args = ["--nodes", ",".join(tls_cluster.nodes), "--cacert", str(authority.file)]
-    result = kvcluster("put", "k", "v", *connect_args)
+    nodes = ",".join(tls_cluster.nodes)
+    result = kvcluster("put", "k", "v", "--nodes", nodes, "--cacert", str(authority.file))
     assert result.returncode != 0
     assert "CERTIFICATE_VERIFY_FAILED" in result.stderr

@@ -225,6 +225,8 @@ void Cluster::liveness_phase() {
   const Instant begin = scheduler_.now();
   const Duration write_timeout = 20 * timeout + std::chrono::seconds(2);
   const auto written = [&] { return clients_.last_write_acked() > begin + timeout / 4; };
+  // A write stall can delay every write for longer than the clients normally wait.
+  if (!run_until(begin + write_timeout / 4, written)) clients_.be_patient();
   if (!run_until(begin + write_timeout, written)) {
     invariants_.report(Check::kLiveness, 0,
                        fmt::format("the healed quorum acknowledged no write within {} ms",

@@ -40,6 +40,7 @@ HostFrontend::HostFrontend(Host& host, const replica::Options& replica)
 std::vector<replica::Outgoing> HostFrontend::poll() {
   World& world = host_.world_;
   observe_availability(world.scheduler.now());
+  if (!is_leader()) elected_at_ = world.scheduler.now();
   const auto is_self = [this](NodeId voter) { return voter == options_.id; };
   const bool leads_alone =
       is_leader() && raft::quorum_value(host_.replica().core().configuration(), is_self);

@@ -22,6 +22,10 @@ void Outages::on_message(std::uint8_t leader, const raft::Configuration& members
   for (const std::uint8_t node : {kCluster, leader, member}) on_contact(node, now);
 }
 
+void Outages::on_disk_resumed(std::uint8_t node, Instant now) {
+  for (Silence& hang : nodes_[node].disk_hangs) hang.end = std::min(hang.end, now);
+}
+
 void Outages::on_iteration(std::uint8_t node, bool leads_alone, Instant now) {
   const bool led_alone = std::exchange(nodes_[node].leads_alone, leads_alone);
   if (!leads_alone) return;
@@ -68,6 +72,10 @@ bool Outages::had_outage(std::uint8_t node, Instant begin, Instant end, Duration
   Duration total{};
   for (const Silence& silence : silences_around(node, begin, end))
     total += silence.end - silence.begin;
+  for (const Silence& hang : nodes_[node].disk_hangs) {
+    if (hang.begin <= end && hang.end >= begin - kLearningTime)
+      total += std::min(hang.end, end) - hang.begin;
+  }
   return has_failed(node, begin, end) || may_exceed(total, length);
 }
 

@@ -33,6 +33,11 @@ class Outages {
                   Instant now);
   // Called when a leader receives a request for a read index.
   void on_read_request(std::uint8_t member, Instant now) { nodes_[member].read_requested_at = now; }
+  // A node with a hung disk may still answer heartbeats, but it cannot follow the leader.
+  void on_disk_hung(std::uint8_t node, Instant now) {
+    nodes_[node].disk_hangs.push_back({now, Instant::max()});
+  }
+  void on_disk_resumed(std::uint8_t node, Instant now);
   // Called in each iteration of the node. A sole voter is not silent, even while it is paused.
   void on_iteration(std::uint8_t node, bool leads_alone, Instant now);
 
@@ -51,7 +56,7 @@ class Outages {
   // if the node has failed between `begin` and `end`, or may have acted on an outage in that time.
   // Requires: `end` is not in the future.
   //
-  // The outage is a silence above `length`.
+  // The outage is a silence or a hang of the disk, above `length`.
   [[nodiscard]] bool had_outage(std::uint8_t node, Instant begin, Instant end,
                                 Duration length = kMinOutage) const;
   // The outage is an absence above the limit. Time without any leader does not count, unless a
@@ -65,6 +70,7 @@ class Outages {
     bool leads_alone = false;
     std::array<Instant, 8> heard_at{};  // from each member, while this node was the leader
     std::vector<Silence> silences;
+    std::vector<Silence> disk_hangs;
     std::vector<Instant> failures;
   };
   // This element of nodes_ is silent while no leader hears from a majority.

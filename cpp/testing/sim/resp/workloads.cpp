@@ -48,6 +48,9 @@ void RespWorkloads::begin() {
   }
   if (!profile.outages) return;
   world_.on_forwarded = [this](BytesView request) { write_order_.on_forwarded(request); };
+  world_.on_forward_arrived = [this](BytesView request, Instant elected_at) {
+    write_order_.on_reached_leader(request, elected_at);
+  };
   start(4, &RespWorkloads::write_impatiently);
   start(1, &RespWorkloads::probe_node);
   for (const auto& host : std::span(hosts_).subspan(1)) {

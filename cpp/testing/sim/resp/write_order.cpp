@@ -35,10 +35,6 @@ Bytes WriteOrder::next_element(const RespClient& client, const Bytes& key) {
 
 void WriteOrder::on_abandoned(const RespClient& client) {
   Host& host = client.host();
-  // A follower with a hung disk may stop answering in Raft, while its requests still reach the
-  // leader. It then lags, which is not an outage.
-  const Duration silence = world_.scheduler.now() - world_.outages.last_contact(host.id());
-  if (host.workers().hung() && silence <= Outages::kMinOutage) return;
   const bool is_leader = host.is_serving() && host.replica().core().role() == raft::Role::kLeader;
   std::optional<Instant> sent_at;
   for (Write& write : writes_ | std::views::reverse) {
@@ -50,9 +46,22 @@ void WriteOrder::on_abandoned(const RespClient& client) {
   }
 }
 
-void WriteOrder::on_forwarded(BytesView request) {
+std::vector<WriteOrder::Write*> WriteOrder::writes_in(BytesView request) {
+  std::vector<Write*> found;
   for (std::size_t at = 0; (at = request.find(kElementPrefix, at)) != BytesView::npos; ++at)
-    writes_.at(element_number(request.substr(at))).forwarded_at = world_.scheduler.now();
+    found.push_back(&writes_.at(element_number(request.substr(at))));
+  return found;
+}
+
+void WriteOrder::on_forwarded(BytesView request) {
+  for (Write* const write : writes_in(request)) write->forwarded_at = world_.scheduler.now();
+}
+
+void WriteOrder::on_reached_leader(BytesView request, Instant elected_at) {
+  for (Write* const write : writes_in(request)) {
+    write->reached_leader_at = world_.scheduler.now();
+    write->leader_elected_at = elected_at;
+  }
 }
 
 std::optional<std::string> WriteOrder::why_forbidden(const Write& write) const {
@@ -72,14 +81,17 @@ std::optional<std::string> WriteOrder::why_forbidden(const Write& write) const {
   const Instant noticed_at = write.stream->data_noticed_at();
   if (write.is_on_leader && noticed_at < seen_at && (had_left || !write.forwarded_at))
     return std::nullopt;
-  const Instant arrived_at = noticed_at < seen_at ? noticed_at : write.stream->data_arrived_at();
+  if (had_left && (!write.is_upgraded || write.reached_leader_at <= seen_at + kOrderTolerance))
+    return std::nullopt;
+  Instant waits_from = noticed_at < seen_at ? noticed_at : write.stream->data_arrived_at();
+  // The client was still waiting when the write left, so only an outage of that leader counts.
+  if (had_left) waits_from = std::max(waits_from, write.leader_elected_at);
   for (const Outages::Silence& silence : world_.outages.silences(node)) {
     if (silence.begin > hang_up) break;
-    const Duration delay = silence.end - std::max(silence.begin, arrived_at);
+    const Duration delay = silence.end - std::max(silence.begin, waits_from);
     if (delay <= Outages::kMinOutage + kOrderTolerance) continue;
     if (!had_left) return fmt::format("an outage held it for {} ms", to_millis(delay));
-    if (write.is_upgraded && *write.forwarded_at >= silence.begin &&
-        silence.end > seen_at + kOrderTolerance)
+    if (*write.forwarded_at >= silence.begin && silence.end > seen_at + kOrderTolerance)
       return fmt::format("an outage held it for {} ms on its way to the leader", to_millis(delay));
   }
   return std::nullopt;

@@ -42,6 +42,8 @@ class WriteOrder {
   void on_abandoned(const RespClient& client);
   // Called when a node sends a request to the leader.
   void on_forwarded(BytesView request);
+  // Called when that request arrives at a leader that was elected at `elected_at`.
+  void on_reached_leader(BytesView request, Instant elected_at);
   void add(const Absence& absence) { absences_.push_back(absence); }
   // Requires: the clients have stopped.
   void check_lists(const Host& host) const;
@@ -54,8 +56,11 @@ class WriteOrder {
     std::optional<Instant> abandoned_at{};
     bool is_on_leader = false;              // its node was the leader when it was abandoned
     std::optional<Instant> forwarded_at{};  // the last time
+    Instant reached_leader_at{};            // the last time
+    Instant leader_elected_at{};
   };
 
+  [[nodiscard]] std::vector<Write*> writes_in(BytesView request);
   // Returns the reason why the write must not overtake another, or nullopt if it may.
   [[nodiscard]] std::optional<std::string> why_forbidden(const Write& write) const;
 

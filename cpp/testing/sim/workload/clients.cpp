@@ -35,6 +35,8 @@ std::string_view name_of(replica::Completion::Outcome outcome) {
 
 std::int64_t micros(Instant instant) { return (instant - kOrigin).count(); }
 
+Duration attempt_timeout(bool is_patient) { return is_patient ? kRequestTimeout : kAttemptTimeout; }
+
 }  // namespace
 
 Clients::Clients(const Profile& profile, std::uint64_t seed, Scheduler& scheduler, Trace& trace,
@@ -154,7 +156,7 @@ void Clients::send(std::uint64_t request_id) {
   request.delivered = false;
   ++request.attempt;
   scheduler_.after(latency(client.random), make_event(EventKind::kRequest, request_id));
-  scheduler_.after(kAttemptTimeout, make_event(EventKind::kClientTimeout, request_id));
+  scheduler_.after(attempt_timeout(is_patient_), make_event(EventKind::kClientTimeout, request_id));
 }
 
 void Clients::retry(std::uint64_t request_id, Duration delay) {
@@ -169,7 +171,8 @@ void Clients::retry(std::uint64_t request_id, Duration delay) {
   ++request.attempt;
   if (request.once && request.maybe_applied) coverage_.hit(Path::kOnceRetried);
   scheduler_.after(delay, make_event(EventKind::kRequest, request_id));
-  scheduler_.after(delay + kAttemptTimeout, make_event(EventKind::kClientTimeout, request_id));
+  scheduler_.after(delay + attempt_timeout(is_patient_),
+                   make_event(EventKind::kClientTimeout, request_id));
 }
 
 void Clients::mark_reply_lost(ClientCall& request) {

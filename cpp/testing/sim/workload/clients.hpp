@@ -48,6 +48,8 @@ class Clients final : public CompletionSink {
   }
   // Directs future connections to these nodes only.
   void prefer(const std::vector<std::uint8_t>& nodes);
+  // Lets each later attempt wait for its reply for as long as a whole request may take.
+  void be_patient() { is_patient_ = true; }
 
   void on_event(const Event& event);
   void completed(std::uint8_t node, replica::Completion completion) override;
@@ -155,6 +157,7 @@ class Clients final : public CompletionSink {
   std::uint64_t load_factor_ = 1;
   bool stopped_ = false;
   Instant last_write_acked_{};
+  bool is_patient_ = false;
   bool has_library_ = false;
   ClientCounters counters_;
 };
