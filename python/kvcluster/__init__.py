@@ -77,7 +77,7 @@ else:
         },
     )
 
-__version__ = "0.5.0"
+__version__ = "0.6.0"
 
 __all__ = [
     "Change",
