@@ -20,9 +20,14 @@ from typing import Any
 
 from kvcluster.admin.safe_path import private_directory
 from kvcluster.certificates import Authority, Certificate, write_private
-from kvcluster.client.directory import DEFAULT_PORT, Address, format_address, parse_address
+from kvcluster.client.directory import (
+    DEFAULT_PORT,
+    HTTP_PORT_OFFSET,
+    Address,
+    format_address,
+    parse_address,
+)
 
-_HTTP_PORT_OFFSET = 100
 _MAX_PORT = 65535
 _INSTALL_DIRECTORY = "/etc/kvcluster"
 _HOST_NAME = re.compile(r"(?![0-9.]+$)\w[\w-]{0,62}(\.\w[\w-]{0,62})*", re.ASCII)
@@ -153,11 +158,11 @@ class ConfigDirectory:
             _check_host(host)
             taken = [node.address[1] for node in nodes if node.address[0] == host]
             _, port = parse_address(text, max(taken) + 1 if taken else DEFAULT_PORT)
-            if port + _HTTP_PORT_OFFSET > _MAX_PORT or any(
-                abs(port - other) in (0, _HTTP_PORT_OFFSET) for other in taken
+            if port + HTTP_PORT_OFFSET > _MAX_PORT or any(
+                abs(port - other) in (0, HTTP_PORT_OFFSET) for other in taken
             ):
                 raise ValueError(
-                    f"{text} needs ports {port} and {port + _HTTP_PORT_OFFSET} (HTTP), but one of "
+                    f"{text} needs ports {port} and {port + HTTP_PORT_OFFSET} (HTTP), but one of "
                     f"them belongs to another node or exceeds {_MAX_PORT}. Choose another port"
                 )
             node_id = nodes[-1].id + 1 if nodes else 1
@@ -175,7 +180,7 @@ class ConfigDirectory:
             "host": self.listen or _listen_address(host),
             "advertise": host,
             "port": port,
-            "http-port": port + _HTTP_PORT_OFFSET,
+            "http-port": port + HTTP_PORT_OFFSET,
             "data-dir": "data",
             **shared,
         }

@@ -19,6 +19,7 @@ from kvcluster.cli import (
     keys,
     lab,
     member,
+    proxy,
     recover,
     repl,
     show,
@@ -44,6 +45,7 @@ app.command("del", cls=PlainUsage)(keys.delete)
 
 for command in (
     init.init,
+    proxy.proxy,
     status.leader,
     status.transfer,
     backup.archive,

@@ -10,6 +10,8 @@ from typing import TypeAlias
 Address: TypeAlias = tuple[str, int]
 
 DEFAULT_PORT = 9001
+# By convention, the HTTP port of a node is this much higher than its port for clients.
+HTTP_PORT_OFFSET = 100
 _MAX_NODES = 64
 _log = logging.getLogger(__package__)
 
