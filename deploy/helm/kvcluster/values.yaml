@@ -84,6 +84,26 @@ service:
   port: 6379
   annotations: {}
 
+# HAProxy on every host, behind the Service. Without it, many clients hang if a member's host dies.
+# A host without a ready proxy cannot reach the Service, so the members' placement does not apply.
+proxy:
+  enabled: false
+  # A full image name. By default, new proxies use the members' image, and running ones keep theirs.
+  # `helm template` cannot see running proxies. Set this so that an upgrade does not restart them.
+  image: ""
+  # The most client connections of one host. Further clients wait.
+  maxConnections: 8000
+  resources:
+    requests: {cpu: 50m, memory: 64Mi}
+    limits: {memory: 512Mi}
+  nodeSelector: {}
+  affinity: {}
+  tolerations: [{operator: Exists}]
+  # A high priority makes room for the proxy and its replacement on a full host.
+  priorityClassName: ""
+  podAnnotations: {}
+  podLabels: {}
+
 # The lists contain NetworkPolicy peers. The release's own pods can always connect.
 networkPolicy:
   enabled: true
@@ -174,11 +194,12 @@ podSecurityContext:
   fsGroup: 10001
   fsGroupChangePolicy: OnRootMismatch
   seccompProfile: {type: RuntimeDefault}
+# These two and the placement below do not apply to the proxies.
 podAnnotations: {}
 podLabels: {}
 # Labels for all resources and pods.
 commonLabels: {}
-# The members' affinity, in addition to `spread`. Its nodeAffinity applies to all pods.
+# The members' affinity, in addition to `spread`. Its nodeAffinity also applies to jobs.
 affinity: {}
 nodeSelector: {}
 tolerations: []

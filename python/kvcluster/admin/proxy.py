@@ -13,7 +13,7 @@ from kvcluster.client.directory import Address, format_address, is_unix_socket
 HOSTS_FILE = Path("/etc/hosts")
 # Each connection takes two descriptors, so this number fits a limit of 16,384.
 DEFAULT_MAX_CONNECTIONS = 8000
-# The health checks pass through HAProxy itself, and must succeed while the clients are at their limit.
+# The health checks pass through HAProxy itself, and must work while clients are at their limit.
 _CHECK_CONNECTIONS = 100
 _HOST_NAME = re.compile(r"[\w-]+(\.[\w-]+)*\.?", re.ASCII)
 
@@ -71,13 +71,13 @@ listen ready
   option httpchk GET /readyz
   default-server fall 1
 {http_servers}
-  acl none_ready nbsrv(ready) eq 0
+  acl outage nbsrv(ready) eq 0
 {rules}
   http-request return status 503
 """
 _RULE = """\
   http-request return status 200 if {{ path /{name} }} {{ srv_is_up(ready/{name}) }}
-  http-request return status 200 if {{ path /{name} }} {{ srv_is_up(kvcluster/{name}) }} none_ready"""
+  http-request return status 200 if {{ path /{name} }} {{ srv_is_up(kvcluster/{name}) }} outage"""
 
 
 @dataclass(frozen=True)
@@ -121,7 +121,7 @@ def resolvable_host(host: str) -> str:
     therefore becomes its address, and a partial name gets its domain.
     """
     if _is_ip(host) or host.endswith("."):
-        return host.removesuffix(".")
+        return host
     with suppress(OSError):
         entries = (line.partition("#")[0].split() for line in HOSTS_FILE.read_text().splitlines())
         if found := [entry[0] for entry in entries if host.lower() in map(str.lower, entry[1:])]:

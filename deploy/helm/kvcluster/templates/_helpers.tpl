@@ -73,6 +73,23 @@ app.kubernetes.io/instance: {{ .Release.Name | quote }}
 app.kubernetes.io/component: member
 {{- end }}
 
+{{- define "kvcluster.proxyLabels" -}}
+{{ include "kvcluster.labels" . }}
+app.kubernetes.io/component: proxy
+{{- end }}
+
+{{/* Running proxies keep their image when the members get a new one. */}}
+{{- define "kvcluster.proxyImage" -}}
+{{- $existing := lookup "apps/v1" "DaemonSet" .Release.Namespace (print (include "kvcluster.name" .) "-proxy") -}}
+{{- if .Values.proxy.image -}}
+{{ .Values.proxy.image }}
+{{- else if $existing -}}
+{{ (first $existing.spec.template.spec.containers).image }}
+{{- else -}}
+{{ include "kvcluster.image" . }}
+{{- end -}}
+{{- end }}
+
 {{/* Metadata that all resources share. */}}
 {{- define "kvcluster.metadata" -}}
 {{- $release := dict "app.kubernetes.io/version" .Chart.AppVersion "app.kubernetes.io/managed-by" .Release.Service -}}

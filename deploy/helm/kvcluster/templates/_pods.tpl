@@ -64,9 +64,9 @@ spec:
 {{- end -}}
 {{- end }}
 
-{{/* Fields that all containers share. */}}
+{{/* Fields that all containers share. An `.image` replaces the one from the values. */}}
 {{- define "kvcluster.container" -}}
-image: {{ include "kvcluster.image" . | quote }}
+image: {{ .image | default (include "kvcluster.image" .) | quote }}
 imagePullPolicy: {{ .Values.image.pullPolicy }}
 terminationMessagePolicy: FallbackToLogsOnError
 securityContext:

@@ -8,7 +8,10 @@ metadata:
 spec:
   podSelector:
     matchLabels:
-      {{- include "kvcluster.memberLabels" . | nindent 6 }}
+      {{- include "kvcluster.labels" . | nindent 6 }}
+    # The members accept the proxies, so the proxies must accept only the members' clients.
+    matchExpressions:
+      - {key: app.kubernetes.io/component, operator: In, values: [member, proxy]}
   policyTypes: [Ingress]
   ingress:
     - ports: [{port: 9001}]

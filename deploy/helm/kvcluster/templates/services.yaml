@@ -13,8 +13,15 @@ metadata:
   annotations: {{ toJson .Values.service.annotations }}
 spec:
   type: {{ .Values.service.type }}
+  {{- if (.Values.proxy).enabled }}
+  # A proxy on another host could die with that host, and leave its clients waiting.
+  internalTrafficPolicy: Local
+  selector:
+    {{- include "kvcluster.proxyLabels" . | nindent 4 }}
+  {{- else }}
   selector:
     {{- include "kvcluster.memberLabels" . | nindent 4 }}
+  {{- end }}
   ports:
     {{- /* Version 0.3.0 had only port 9001. A node port is kept only if its name stays the same. */}}
     {{- if has (int .Values.service.port) (list 6379 9001) }}
