@@ -21,7 +21,6 @@ _TEMPLATE = """\
 global
   maxconn {all_connections}
   noreuseport
-  set-var proc.seed rand()
 
 # Follows the nodes to new addresses. If DNS fails, they keep their last addresses.
 resolvers dns
@@ -42,6 +41,7 @@ listen kvcluster
   mode tcp
   maxconn {client_connections}
   # A client address stays on one node. The seed makes each proxy choose its own.
+  tcp-request connection set-var(proc.seed,ifnotset) rand()
   balance hash src,concat(/,proc.seed)
   hash-type consistent
   stick-table type ipv6 size 100k

@@ -87,11 +87,9 @@ def test_fault_testing_examples_pass(sandbox: Sandbox) -> None:
     assert "3 passed" in output
 
 
-def test_haproxy_example_matches_tested_configuration(repository: Path) -> None:
-    tested = (repository / "tests/campaigns/compatibility/balanced/haproxy.cfg").read_text()
-    tested = re.sub(r"\$\{NODE(\d)_PORT}", r"900\1", tested).replace("${PORT}", "6379")
-    [example] = blocks("connecting.md", "haproxy")
-    assert re.sub(r'"| *#.*\n', "", tested).endswith(example)
+def test_proxy_prints_documented_configuration(sandbox: Sandbox) -> None:
+    [command] = [block for block in blocks("connecting.md", "sh") if "kvcluster proxy" in block]
+    assert [sandbox.run(f"{command.strip()} --print")] == blocks("connecting.md", "haproxy")
 
 
 def test_stale_read_waits_for_minimum_revision(
