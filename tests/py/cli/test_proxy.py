@@ -60,7 +60,7 @@ class Rig:
         file.write_text(text)
         self.start(port, shutil.which("haproxy") or "/usr/sbin/haproxy", "-db", "-f", file)
 
-    def start_proxy(self, max_connections: int = 100) -> int:
+    def start_proxy(self, max_connections: int = 400) -> int:
         port = self.reserve_port()
         backends = [proxy.Backend("127.0.0.1", node.port, node.http_port) for node in self.nodes]
         text = proxy.configuration(backends, ("127.0.0.1", port), max_connections)
@@ -131,9 +131,7 @@ def test_client_address_stays_on_one_node(rig: Rig) -> None:
     rig.nodes[first].is_ready = True
     sources = iter(range(2, 255))
     wait_until(
-        lambda: node_of(client := rig.connect(port, next(sources))) == first or client.close(),
-        "the node's return",
-        interval=0.2,
+        lambda: node_of(rig.connect(port, next(sources))) == first, "its return", interval=0.3
     )
     assert node_of(rig.connect(port)) == second
 
@@ -189,7 +187,8 @@ def test_tls_passes_through_to_a_real_cluster(rig: Rig, start_cluster: StartClus
     cluster = start_cluster(tls=True, node_options=options)
     ports = ",".join(map(str, http.values()))
     port = rig.start_command(f"--nodes={','.join(cluster.nodes)}", f"--http-port={ports}")
-    with redis.Redis("127.0.0.1", port, ssl=True, ssl_ca_certs=cluster.authority.file) as client:
+    authority = str(cluster.authority.file)
+    with redis.Redis("127.0.0.1", port, ssl=True, ssl_ca_certs=authority) as client:
         wait_until(lambda: client.set("k", "v"), "a write", retry_on=redis.RedisError)
         used = int(client.client_info()["laddr"].rpartition(":")[2])
         [node] = [node for node in cluster.ids if cluster.port(node) == used]
