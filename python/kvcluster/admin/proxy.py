@@ -33,7 +33,6 @@ resolvers dns
   hold timeout 24d
 
 defaults
-  timeout connect 1s
   default-server check inter 500ms rise 1 resolvers dns resolve-prefer ipv4 init-addr libc,none
 
 listen kvcluster
@@ -46,7 +45,10 @@ listen kvcluster
   hash-type consistent
   stick-table type ipv6 size 100k
   stick on src
+  # A refused connection goes to another node. An unanswered one waits for the health check,
+  # because its client may give up, and the write would then overtake later ones.
   option redispatch 1
+  timeout connect 30s
   # Idle timeouts would close subscribers. HAProxy warns that they are missing.
   option tcpka
   clitcpka-idle 30s
@@ -65,6 +67,7 @@ listen kvcluster
 listen ready
   bind {checks}
   mode http
+  timeout connect 1s
   timeout client 5s
   timeout server 5s
   timeout check 1s

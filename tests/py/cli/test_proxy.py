@@ -136,6 +136,24 @@ def test_client_address_stays_on_one_node(rig: Rig) -> None:
     assert node_of(rig.connect(port)) == second
 
 
+def test_write_for_a_silent_node_reaches_no_other_node(rig: Rig) -> None:
+    """Its client may have timed out, and may have sent newer writes on another connection."""
+    port, healthy, silent = rig.reserve_port(), rig.nodes[0], rig.nodes[1]
+    # The kernel ignores further connection requests while the only place in the queue is taken.
+    listener = rig.stack.enter_context(socket.create_server(("127.0.0.1", 0), backlog=0))
+    rig.stack.enter_context(socket.create_connection(listener.getsockname()))
+    backends = [
+        proxy.Backend("127.0.0.1", healthy.port, healthy.http_port),
+        proxy.Backend("127.0.0.1", listener.getsockname()[1], silent.http_port),
+    ]
+    rig.start_configuration(proxy.configuration(backends, ("127.0.0.1", port)), port)
+    clients = [rig.connect(port, source) for source in range(1, 41)]
+    for client in clients:
+        client.sendall(b"?")
+    silent.is_ready = False
+    assert set(map(node_of, clients)) == {healthy.number, None}
+
+
 def test_proxies_choose_different_nodes_for_the_same_address(rig: Rig) -> None:
     chosen: set[int | None] = set()
     for _ in range(30):

@@ -83,7 +83,7 @@ app.kubernetes.io/component: proxy
 {{- $existing := lookup "apps/v1" "DaemonSet" .Release.Namespace (print (include "kvcluster.name" .) "-proxy") -}}
 {{- if .Values.proxy.image -}}
 {{ .Values.proxy.image }}
-{{- else if $existing -}}
+{{- else if ($existing.status).numberReady -}}
 {{ (first $existing.spec.template.spec.containers).image }}
 {{- else -}}
 {{ include "kvcluster.image" . }}
