@@ -28,6 +28,7 @@ nav:
       - Roadmap: roadmap.md
   - Guides:
       - Replacing Redis: guides/replacing-redis.md
+      - Three hosts without Kubernetes: guides/three-hosts.md
       - Connecting an application: guides/connecting.md
       - Job queues: guides/job-queues.md
       - Locks: guides/locks.md

@@ -104,6 +104,10 @@ def init(
         _show_installation(nodes[0].directory.name)
     show.line("Then connect:")
     show.line(f"  . {shlex.quote(str(config.client / 'env.sh'))} && kvcluster status --wait 1m")
+    if not (add or is_loopback(names[0])):
+        addresses = shlex.quote(",".join(format_address(node.address) for node in nodes))
+        show.line("Run a proxy on each application host, so that clients leave a host that dies:")
+        show.line(f"  kvcluster proxy --nodes {addresses}")
 
 
 def _show_nodes(nodes: Sequence[Node]) -> None:

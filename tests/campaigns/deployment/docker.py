@@ -76,6 +76,7 @@ class Docker:
 
     def __init__(self, directory: Path, environment: list[str], holder_pid: int) -> None:
         self._directory = directory
+        self.pid = holder_pid  # A process in the namespaces.
         # A command prefix that enters the namespaces.
         self.enter = [
             *("nsenter", f"--target={holder_pid}", "--mount", "--net"),

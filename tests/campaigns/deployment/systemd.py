@@ -1,7 +1,8 @@
 """Follows docs/installation.md on three containers that run systemd.
 
 Two hosts install the Debian package and one installs the tarball. Three other hosts install the
-last release in the same way, and follow docs/runbooks/upgrades.md.
+last release in the same way, and follow docs/runbooks/upgrades.md. The proxy's unit comes from
+docs/guides/three-hosts.md.
 """
 
 import sys
@@ -22,7 +23,7 @@ HOST_IMAGE = "localhost/systemd-host"
 # Docker mounts the container's cgroups read-only, and systemd must write to them.
 DOCKERFILE = f"""
 {WHEEL_DOCKERFILE}
-RUN apt-get update && apt-get install -y --no-install-recommends systemd
+RUN apt-get update && apt-get install -y --no-install-recommends haproxy redis-tools systemd
 ENV container=docker
 STOPSIGNAL SIGRTMIN+3
 CMD umount -R /sys/fs/cgroup && mount -t cgroup2 none /sys/fs/cgroup && exec /lib/systemd/systemd
@@ -168,6 +169,27 @@ def archive_unit_survives_a_crash(host: Host) -> None:
     host("systemctl start kvcluster-archive")
 
 
+def proxy_unit_serves_after_a_crash_and_a_reboot(host: Host) -> None:
+    guide = Guide("docs/guides/three-hosts.md")
+    install, unit, start = (guide.block("With systemd", step) for step in (2, 3, 4))
+    files = "--cacert $KVCLUSTER_CACERT --cert $KVCLUSTER_CERT --key $KVCLUSTER_KEY"
+    read = f"REDISCLI_AUTH=$(cat $KVCLUSTER_PASSWORD_FILE) redis-cli --tls {files} get greeting"
+
+    def wait_for_proxy() -> None:
+        wait_until(lambda: host.client(f"{read} || true") == "hello", what="the proxy", timeout=60)
+
+    host(f"cat >/etc/systemd/system/kvcluster-proxy.service <<'END'\n{unit}\nEND")
+    host(f"{install}\n{start}".replace("sudo ", ""))
+    wait_for_proxy()
+    host("systemctl kill --signal=KILL kvcluster-proxy")
+    wait_for_proxy()
+    node_starts_after_reboot(host)
+    wait_for_proxy()
+    host("systemctl disable --now kvcluster-proxy")
+    assert host("systemctl show --value --property=Result kvcluster-proxy") == "success"
+    host("rm /etc/systemd/system/kvcluster-proxy.service")
+
+
 def node_stops_cleanly(host: Host) -> None:
     host("systemctl stop kvstore")
     assert host.unit("Result") == "success"
@@ -194,6 +216,7 @@ CHECKS = (
     invalid_setting_fails_without_retry,
     backup_unit_writes_backup,
     archive_unit_survives_a_crash,
+    proxy_unit_serves_after_a_crash_and_a_reboot,
     node_stops_cleanly,
     node_starts_after_reboot,
     purge_stops_node_and_keeps_data,

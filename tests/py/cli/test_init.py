@@ -53,6 +53,14 @@ def test_every_node_has_a_data_directory_and_the_timeouts_of_the_chart(repositor
         assert settings(node).items() >= (expected | {"data-dir": "data"}).items()
 
 
+def test_suggested_proxy_checks_the_http_port_of_every_node() -> None:
+    output = CliRunner().invoke(app, "init 10.0.0.1 10.0.0.2:7000 fd00::3").output
+    command = output.splitlines()[-1].strip().removeprefix("kvcluster ")
+    configuration = CliRunner().invoke(app, f"{command} --print", catch_exceptions=False).output
+    for node, host in enumerate(("10.0.0.1", "10.0.0.2", "[fd00::3]"), 1):
+        assert f" {host}:{settings(node)['http-port']}\n" in configuration
+
+
 def test_repeated_host_gets_next_port() -> None:
     init("localhost localhost localhost")
     assert [settings(node)["port"] for node in (1, 2, 3)] == [9001, 9002, 9003]

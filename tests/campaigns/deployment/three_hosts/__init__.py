@@ -1,0 +1,1 @@
+"""The campaign for docs/guides/three-hosts.md."""
