@@ -1,1 +1,1 @@
-"""Installs and operates the Helm chart on a real single-node Kubernetes."""
+"""Installs and operates the Helm chart on a real Kubernetes with four hosts."""

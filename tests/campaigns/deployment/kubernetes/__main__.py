@@ -1,4 +1,4 @@
-"""Installs and operates the Helm chart on a real single-node Kubernetes."""
+"""Installs and operates the Helm chart on a real Kubernetes with four hosts."""
 
 import sys
 import tempfile
@@ -8,7 +8,8 @@ from pathlib import Path
 from tests.campaigns.deployment.artifacts import IMAGE, argument_parser, find_artifact
 from tests.campaigns.deployment.docker import base_archive, private_docker
 from tests.campaigns.deployment.kubernetes.cluster import (
-    NODE_ADDRESS,
+    CONTROL_ADDRESS,
+    HOSTS,
     Kubernetes,
     private_kubernetes,
 )
@@ -30,10 +31,12 @@ CONDA_PACKAGES = (
 )
 DEBIAN_PACKAGES = ("containerd", "containernetworking-plugins", "redis-server", "redis-tools")
 PAUSE_IMAGE = "localhost/pause:latest"
+# No volume is used twice, and the steps make about 36 claims.
+VOLUMES_PER_HOST = 20
 
 
 def fetch_programs(cache: Path) -> Path:
-    """Returns a directory with the node's programs and pause.tar, the image of a pod's sandbox."""
+    """Returns a directory with all programs and with pause.tar, the image of a pod's sandbox."""
     programs = cache / "kubernetes"
     if (programs / "pause.tar").exists():
         return programs
@@ -50,15 +53,15 @@ def fetch_programs(cache: Path) -> Path:
     return programs
 
 
-def start_bucket(node: Kubernetes, weed: Path) -> None:
-    """Serves s3://bucket until the node stops. Its clients need the Secret and the ConfigMap."""
+def start_bucket(kube: Kubernetes, weed: Path) -> None:
+    """Serves s3://bucket until Kubernetes stops. Its clients need the Secret and the ConfigMap."""
     keys = ("AWS_ACCESS_KEY_ID=backup", "AWS_SECRET_ACCESS_KEY=secret")
-    server = f"server -dir=. -ip={NODE_ADDRESS} -volume.max=50 -master.telemetry=false -s3"
-    node.shell(f"mkdir s3; cd s3; {' '.join(keys)} {weed} -logdir=. {server} &>log &")
-    shell = f"timeout 20 {weed} shell -master={NODE_ADDRESS}:9333"
+    server = f"server -dir=. -ip={CONTROL_ADDRESS} -volume.max=50 -master.telemetry=false -s3"
+    kube.shell(f"mkdir s3; cd s3; {' '.join(keys)} {weed} -logdir=. {server} &>log &")
+    shell = f"timeout 20 {weed} shell -master={CONTROL_ADDRESS}:9333"
     create = f"printf 's3.bucket.%s\\n' 'create -name bucket' list | {shell}"
-    eventually(lambda: "size:" in node.shell(create), "the bucket")
-    node.run(
+    eventually(lambda: "size:" in kube.shell(create), "the bucket")
+    kube.run(
         "kubectl",
         "create",
         "secret",
@@ -66,8 +69,8 @@ def start_bucket(node: Kubernetes, weed: Path) -> None:
         "bucket",
         *(f"--from-literal={key}" for key in keys),
     )
-    config = f"config=[default]\nendpoint_url = http://{NODE_ADDRESS}:{PORT}\n"
-    node.run("kubectl", "create", "configmap", "aws", f"--from-literal={config}")
+    config = f"config=[default]\nendpoint_url = http://{CONTROL_ADDRESS}:{PORT}\n"
+    kube.run("kubectl", "create", "configmap", "aws", f"--from-literal={config}")
 
 
 def main() -> None:
@@ -90,22 +93,23 @@ def main() -> None:
     old_archive = old_image(cache)
     with (
         tempfile.TemporaryDirectory(dir=cache) as directory,
-        private_kubernetes(Path(directory), programs) as node,
+        private_kubernetes(Path(directory), programs) as kube,
     ):
-        node.load_image(programs / "pause.tar", PAUSE_IMAGE)
-        node.load_image(image, IMAGE)
-        node.load_image(remote_image, f"{IMAGE}-remote")
-        node.load_image(old_archive, OLD_IMAGE)
-        node.add_volumes(36)
-        node.add_claim("celery", install_python(cache / "celery", "celery[redis]>=5.7"))
-        start_bucket(node, weed)
+        kube.load_image(programs / "pause.tar", PAUSE_IMAGE)
+        kube.load_image(image, IMAGE)
+        kube.load_image(remote_image, f"{IMAGE}-remote")
+        kube.load_image(old_archive, OLD_IMAGE)
+        for host in HOSTS:
+            kube.add_volumes(host, VOLUMES_PER_HOST)
+        kube.add_shared_claim("celery", install_python(cache / "celery", "celery[redis]>=5.7"))
+        start_bucket(kube, weed)
         try:
             for name in options.steps:
                 print(time.strftime("%T"), name.replace("_", " "))
-                steps[name](Release(node, "kvcluster"))
+                steps[name](Release(kube, "kvcluster"))
         except (*FAILURES, AssertionError):
             logs = "kubectl logs --prefix --ignore-errors -l app.kubernetes.io/name"
-            print(node.shell(f"kubectl get pods; kubectl events | tail -20; {logs}"))
+            print(kube.shell(f"kubectl get pods -o wide; kubectl events | tail -20; {logs}"))
             raise
 
 

@@ -14,9 +14,9 @@ REMOTE_DIGEST = f"sha256:{'2' * 64}"
 
 
 def lint(release: Release) -> None:
-    release.node.shell(f"cp -r {CHART} copy")
+    release.kube.shell(f"cp -r {CHART} copy")
     for values in ("--set=monitoring.enabled=true", "--set=tls.enabled=false", f"-f={VALUES}"):
-        release.node.run("helm", "lint", "--strict", "copy", values)
+        release.kube.run("helm", "lint", "--strict", "copy", values)
 
 
 def render_images(release: Release) -> None:
@@ -91,14 +91,14 @@ def render_storage_class(release: Release) -> None:
 
 
 def render_two_copies(release: Release) -> None:
-    node = release.node
-    node.shell(f"mkdir -p two/charts; cp -r {CHART} two/charts")
+    kube = release.kube
+    kube.shell(f"mkdir -p two/charts; cp -r {CHART} two/charts")
     copies = [{"name": "kvcluster", "version": "*", "alias": alias} for alias in "ab"]
     chart = {"apiVersion": "v2", "name": "two", "version": "1.0.0", "dependencies": copies}
-    (node.directory / "two" / "Chart.yaml").write_text(yaml.safe_dump(chart))
+    (kube.directory / "two" / "Chart.yaml").write_text(yaml.safe_dump(chart))
     with pytest.raises(CommandError, match="its own nameOverride"):
-        node.shell("helm template two --set b.fullnameOverride=cache")
-    resources = yaml.safe_load_all(node.shell("helm template two --set b.nameOverride=cache"))
+        kube.shell("helm template two --set b.fullnameOverride=cache")
+    resources = yaml.safe_load_all(kube.shell("helm template two --set b.nameOverride=cache"))
     first, second = (item for item in resources if item["kind"] == "StatefulSet")
     assert first["metadata"]["name"] != second["metadata"]["name"]
     assert first["spec"]["selector"] != second["spec"]["selector"]

@@ -6,8 +6,9 @@ from pathlib import Path
 import pytest
 
 from tests.campaigns.deployment.artifacts import IMAGE
-from tests.campaigns.deployment.kubernetes import application, rendering
-from tests.campaigns.deployment.kubernetes.cluster import CLAIM, NODE_ADDRESS
+from tests.campaigns.deployment.kubernetes import application, hosts, proxy, rendering
+from tests.campaigns.deployment.kubernetes.cluster import CLAIM, CONTROL_ADDRESS
+from tests.campaigns.deployment.kubernetes.load import under_load
 from tests.campaigns.deployment.kubernetes.release import CHART, VALUES, Release, eventually
 from tests.campaigns.deployment.old_artifacts import NEW_LEVEL, OLD_LEVEL
 from tests.campaigns.harness import ROOT, VERSION, CommandError
@@ -17,8 +18,8 @@ ARCHIVE = "s3://bucket/production/kvcluster-archive"
 
 
 def _install_with_archiver(release: Release) -> None:
-    digest = release.node.pin_image(f"{IMAGE}-remote")
-    release.install(f"image.remoteDigest={digest}", f"-f={VALUES}")
+    digest = release.kube.pin_image(f"{IMAGE}-remote")
+    release.install(f"proxy.enabled=true,image.remoteDigest={digest}", f"-f={VALUES}")
 
 
 def _check_archive(release: Release, archive: str) -> None:
@@ -34,13 +35,13 @@ def _check_archive(release: Release, archive: str) -> None:
 
 def _run_backup_job(release: Release) -> None:
     job = f"{release.name}-first-backup"
-    release.node.shell(f"kubectl create job {job} --from cronjob/{release.name}-backup")
-    release.node.shell(f"kubectl wait job/{job} --for condition=Complete --timeout 5m")
-    release.node.shell(f"kubectl delete job {job}")
+    release.kube.shell(f"kubectl create job {job} --from cronjob/{release.name}-backup")
+    release.kube.shell(f"kubectl wait job/{job} --for condition=Complete --timeout 5m")
+    release.kube.shell(f"kubectl delete job {job}")
 
 
 def install(release: Release) -> None:
-    release.node.shell("kubectl label ns default pod-security.kubernetes.io/enforce=restricted")
+    release.kube.shell("kubectl label ns default pod-security.kubernetes.io/enforce=restricted")
     _install_with_archiver(release)
     release.wait_until_healthy(3)
     assert str(512 << 20) in release.exec("kv_client raw CONFIG GET memory-bytes")
@@ -51,10 +52,10 @@ def install(release: Release) -> None:
 
 def restrict_api_access(release: Release) -> None:
     kubectl = f"kubectl --as system:serviceaccount:default:{release.name}-secrets"
-    release.node.shell(f"{kubectl} get secret {release.name}-auth")
+    release.kube.shell(f"{kubectl} get secret {release.name}-auth")
     for command in ("get secret bucket", "get secrets", "create secret generic other"):
         with pytest.raises(CommandError, match="forbidden"):
-            release.node.shell(f"{kubectl} {command}")
+            release.kube.shell(f"{kubectl} {command}")
     release.exec("test ! -e /var/run/secrets/kubernetes.io")
 
 
@@ -63,8 +64,8 @@ def _old_chart() -> Path:
 
 
 def keep_storage_class(release: Release) -> None:
-    """The API server rejects a change of the class. No pod finds a node, and no claim a volume."""
-    shell, name = release.node.shell, "kvcluster-class"
+    """The API server rejects a change of the class. No pod finds a host, and no claim a volume."""
+    shell, name = release.kube.shell, "kvcluster-class"
     options = "--no-hooks --set nodeSelector.absent=a,persistence.size=1Ti"
     for chart, first in ((_old_chart(), "fast"), (CHART, "fast"), (CHART, "-"), (CHART, "")):
         shell(f"helm install {name} {chart} {options},global.storageClass={first}")
@@ -72,9 +73,9 @@ def keep_storage_class(release: Release) -> None:
         shell(f"helm upgrade {name} {CHART} {options},global.storageClass=slow")
         shell(f"helm uninstall {name}")
 
-    options += ",global.storageClass=fast"
-    shell(f"helm template {name} {_old_chart()} {options} | kubectl apply --filename -")
     render = f"helm template {name} {CHART} {options}"
+    shell(f"{render} | kubectl apply --filename -")
+    render += ",global.storageClass=fast"
     with pytest.raises(CommandError, match="updates to statefulset spec"):
         shell(f"{render} | kubectl apply --filename -")
     shell(f"{render},persistence.ignoreGlobalStorageClass=true | kubectl apply --filename -")
@@ -83,12 +84,12 @@ def keep_storage_class(release: Release) -> None:
 
 
 def upgrade_from_old_chart(release: Release) -> None:
-    """Starts with the chart and the image of the last release, and changes only the version."""
-    node = release.node
-    old, new = (Release(node, "kvcluster-old", chart) for chart in (_old_chart(), CHART))
-    node.create("PersistentVolumeClaim", "old", CLAIM)
+    """Starts with the chart and the image of the last release, and keeps their values."""
+    kube = release.kube
+    old, new = (Release(kube, "kvcluster-old", chart) for chart in (_old_chart(), CHART))
+    kube.create("PersistentVolumeClaim", "old", CLAIM)
     old.install(
-        "service.type=NodePort,global.defaultStorageClass=absent,settings.request-timeout-ms=5000,"
+        "service.type=NodePort,settings.request-timeout-ms=5000,"
         "archive.claim=old,archive.every=1s,backup.claim=old"
     )
     old.wait_until_healthy(3)
@@ -100,14 +101,15 @@ def upgrade_from_old_chart(release: Release) -> None:
         f"kubectl get secret {old.name}-{{auth,tls,client-tls}} -o jsonpath={{..data}};"
         f"kubectl get service {old.name} -o jsonpath='{{..clusterIP}} {{..ports[?(@.port==9001)]}}'"
     )
-    before = node.shell(secrets_and_addresses)
-    with new.under_load(port=9001):
+    before = kube.shell(secrets_and_addresses)
+    with under_load(new):
         new.upgrade(f"image.tag={VERSION}")
         new.wait_until_healthy(3)
-    with new.under_load():
+    with under_load(new, port=9001):
         new.exec("kvcluster upgrade finish")
     assert new.exec("kvcluster upgrade status") == NEW_LEVEL
-    assert node.shell(secrets_and_addresses) == before
+    proxy.turn_on_and_roll_back(new)
+    assert kube.shell(secrets_and_addresses) == before
     _check_archive(new, archive)
     _run_backup_job(new)
     assert new.exec("kv_client get version") == "old"
@@ -115,8 +117,8 @@ def upgrade_from_old_chart(release: Release) -> None:
 
 
 def upgrade_grown_release(release: Release) -> None:
-    """The old chart starts these members without --peers, and the new chart passes that flag."""
-    old, new = (Release(release.node, "kvcluster-grown", chart) for chart in (_old_chart(), CHART))
+    """The first member of this release has formed the cluster alone."""
+    old, new = (Release(release.kube, "kvcluster-grown", chart) for chart in (_old_chart(), CHART))
     old.install("members=1")
     old.exec("kv_client put version old")
     old.upgrade("members=3")
@@ -125,7 +127,7 @@ def upgrade_grown_release(release: Release) -> None:
     new.wait_until_healthy(3)
     assert new.exec("kv_client get version") == "old"
     new.exec("kv_client put version new")
-    release.node.shell(f"helm rollback {new.name} --wait")
+    release.kube.shell(f"helm rollback {new.name} --wait")
     old.wait_until_healthy(3)
     assert old.exec("kvcluster upgrade status") == OLD_LEVEL
     assert old.exec("kv_client get version") == "new"
@@ -133,33 +135,37 @@ def upgrade_grown_release(release: Release) -> None:
 
 
 def import_from_redis(release: Release) -> None:
-    shell = release.node.shell
+    shell = release.kube.shell
     shell("redis-server --daemonize yes --protected-mode no --enable-debug-command local")
     eventually(lambda: shell("redis-cli -e debug populate 10000"), "Redis")
-    release.exec(f"kvcluster import redis://{NODE_ADDRESS}:6379")
-    release.exec(f"kvcluster diff redis://{NODE_ADDRESS}:6379")
+    release.exec(f"kvcluster import redis://{CONTROL_ADDRESS}:6379")
+    release.exec(f"kvcluster diff redis://{CONTROL_ADDRESS}:6379")
     shell("redis-cli shutdown nosave")
 
 
 def kill_leader(release: Release) -> None:
-    with release.under_load():
-        leader = release.exec("kvcluster leader").split()[0]
-        pod = f"{release.name}-{int(leader) - 1}"
+    with under_load(release):
+        leader = release.leader()
+        pod, host = f"{release.name}-{leader - 1}", release.kube.hosts[release.host_of(leader)]
         field = "{.status.containerStatuses[0].containerID}"
-        url = release.node.shell(f"kubectl get pod {pod} -o jsonpath='{field}'")
-        release.node.shell(f"ctr -n k8s.io task kill -s KILL {url.removeprefix('containerd://')}")
+        url = release.kube.shell(f"kubectl get pod {pod} -o jsonpath='{field}'")
+        host.shell(f"ctr -n k8s.io task kill -s KILL {url.removeprefix('containerd://')}")
         release.wait_until_healthy(3)
 
 
-def change_setting(release: Release) -> None:
-    with release.under_load():
-        release.upgrade("settings.max-data-bytes=2000000000")
+def upgrade_members(release: Release) -> None:
+    """Changes the image and a setting. The new image differs only in its name."""
+    release.kube.tag_image(IMAGE, f"{IMAGE}-next")
+    with proxy.unchanged(release), under_load(release, celery=True) as load:
+        release.upgrade(f"image.tag={VERSION}-next,settings.max-data-bytes=2000000000")
         release.wait_until_healthy(3)
+    load.check_orderly(restarts=3)
+    assert release.pods("member", "{..spec.containers[0].image}") == [f"{IMAGE}-next"] * 3
     assert "2000000000" in release.exec("kv_client raw CONFIG GET max-data-bytes")
 
 
 def scale_up(release: Release) -> None:
-    with release.under_load():
+    with proxy.unchanged(release), under_load(release):
         release.upgrade("members=5")
         release.wait_until_healthy(5)
     release.exec("kvcluster transfer 5")  # A leader that joined later is the harder case below.
@@ -167,24 +173,24 @@ def scale_up(release: Release) -> None:
 
 def lose_volume(release: Release) -> None:
     pod = f"{release.name}-0"
-    with release.under_load():
-        release.node.shell(f"kubectl delete pvc data-{pod} --wait=false; kubectl delete pod {pod}")
+    with under_load(release):
+        release.kube.shell(f"kubectl delete pvc data-{pod} --wait=false; kubectl delete pod {pod}")
         release.wait_until_healthy(5)
-    assert release.node.shell(f"kubectl get pod {pod} -o jsonpath={{..restartCount}}") == "0"
+    assert release.kube.shell(f"kubectl get pod {pod} -o jsonpath={{..restartCount}}") == "0"
 
 
 def scale_down(release: Release) -> None:
-    with release.under_load():
+    with under_load(release):
         release.upgrade("members=3")
         release.wait_until_healthy(3)
     with pytest.raises(CommandError, match="belongs to a removed member"):
         release.upgrade("members=5")
-    release.node.shell(f"kubectl delete pvc data-{release.name}-3 data-{release.name}-4")
+    release.kube.shell(f"kubectl delete pvc data-{release.name}-3 data-{release.name}-4")
 
 
 def scale_up_and_roll_back(release: Release) -> None:
     scale_up(release)
-    release.node.shell(f"helm rollback {release.name} --wait")
+    release.kube.shell(f"helm rollback {release.name} --wait")
     release.wait_until_healthy(3)
 
 
@@ -195,12 +201,12 @@ def replace_certificates(release: Release) -> None:
     names = "tls.extraNames={*.kvcluster-past-peers.default.svc.cluster.local,kv.example.com,::1}"
     with pytest.raises(CommandError, match="needs new certificates"):
         release.upgrade(names)
-    release.node.shell(f"kubectl delete secret {release.name}-tls {release.name}-client-tls")
+    release.kube.shell(f"kubectl delete secret {release.name}-tls {release.name}-client-tls")
     release.upgrade(names)
     eventually(lambda: release.exec(read_authority) != old, "the new authority")
     release.wait_until_healthy(3)
     certificate = release.exec("cat /etc/kvcluster/tls/tls.crt")
-    listed = release.node.run("openssl", "x509", "-text", stdin=certificate)
+    listed = release.kube.run("openssl", "x509", "-text", stdin=certificate)
     assert "DNS:kv.example.com" in listed
     assert "IP Address:0:0:0:0:0:0:0:1" in listed
 
@@ -215,14 +221,14 @@ def reinstall(release: Release) -> None:
 
 
 def back_up(release: Release) -> None:
-    node = release.node
-    node.create("PersistentVolumeClaim", "backups", CLAIM)
+    kube = release.kube
+    kube.create("PersistentVolumeClaim", "backups", CLAIM)
     recipient = release.exec("kvcluster backup keygen /tmp/key | grep -o 'age1[a-z0-9]*' | tail -1")
-    (node.directory / "identity").write_text(release.exec("cat /tmp/key"))
-    node.shell("kubectl create secret generic backup-key --from-file identity")
+    (kube.directory / "identity").write_text(release.exec("cat /tmp/key"))
+    kube.shell("kubectl create secret generic backup-key --from-file identity")
     release.upgrade(f"backup.claim=backups,backup.recipient={recipient},backup.schedule=* * * * *")
     jobs = "kubectl get jobs -l app.kubernetes.io/component=backup -o jsonpath={..succeeded}"
-    eventually(lambda: node.shell(jobs), "a scheduled backup")
+    eventually(lambda: kube.shell(jobs), "a scheduled backup")
 
 
 def back_up_to_bucket(release: Release) -> None:
@@ -233,7 +239,7 @@ def back_up_to_bucket(release: Release) -> None:
 
 def restore_to_point_in_time(release: Release) -> None:
     """Restores into one member, without Helm's access to the cluster and with existing Secrets."""
-    node, past = release.node, Release(release.node, "kvcluster-past")
+    kube, past = release.kube, Release(release.kube, "kvcluster-past")
     release.exec("kv_client put mistake before")
     keys = release.exec("kv_client raw DBSIZE")
     time = datetime.now(UTC)
@@ -245,7 +251,7 @@ def restore_to_point_in_time(release: Release) -> None:
     values = (
         f"members=1,createSecrets=false,auth.existingSecret={release.name}-auth,"
         f"tls.existingSecret={release.name}-tls,tls.existingClientSecret={release.name}-client-tls,"
-        f"image.digest={node.pin_image(IMAGE)},image.remoteDigest={node.pin_image(f'{IMAGE}-remote')}"
+        f"image.digest={kube.pin_image(IMAGE)},image.remoteDigest={kube.pin_image(f'{IMAGE}-remote')}"
     )
     source = f"restore.from={ARCHIVE},restore.at={time.isoformat()},restore.envSecret=bucket"
     options = (f"-f={VALUES}", "--set-json=tls.extraNames=[]", "--no-hooks")
@@ -255,16 +261,16 @@ def restore_to_point_in_time(release: Release) -> None:
     ):
         manifests = past.render(stage, *options)
         assert manifests == past.render(stage, *options)
-        node.run("kubectl", "apply", "--filename=-", stdin=manifests)
-        node.run("kubectl", "wait", resource, f"--for={condition}", "--timeout=5m")
+        kube.run("kubectl", "apply", "--filename=-", stdin=manifests)
+        kube.run("kubectl", "wait", resource, f"--for={condition}", "--timeout=5m")
     past.wait_until_healthy(1)
     assert past.exec("kv_client get mistake") == "before"
     assert past.exec("kv_client raw DBSIZE") == keys
-    node.run("kubectl", "delete", "--filename=-", stdin=manifests)
+    kube.run("kubectl", "delete", "--filename=-", stdin=manifests)
 
 
 def fail_to_restore_without_key(release: Release) -> None:
-    failed = Release(release.node, "kvcluster-failed")
+    failed = Release(release.kube, "kvcluster-failed")
     with pytest.raises(CommandError, match="kvcluster-failed-restore"):
         failed.install(f"restore.claim=backups,restore.from={release.name}")
     with pytest.raises(CommandError, match="has not succeeded"):
@@ -279,8 +285,10 @@ def restore(release: Release) -> None:
     release.exec("kv_client raw DEL mistake later")  # These keys are newer than the backup.
     keys = release.exec("kv_client raw DBSIZE")
     release.uninstall()
-    restored = Release(release.node, "kvcluster-restored")
-    restored.install(f"{source},members=5,auth.existingSecret={release.name}-auth")
+    restored = Release(release.kube, "kvcluster-restored")
+    restored.install(
+        f"{source},members=5,proxy.enabled=true,auth.existingSecret={release.name}-auth"
+    )
     restored.upgrade("restore.from=,archive.claim=backups,serviceAccount.create=true")
     restored.wait_until_healthy(5)
     eventually(lambda: restored.list_archive(f"/backup/{restored.name}-archive"), "an archive")
@@ -290,7 +298,7 @@ def restore(release: Release) -> None:
 
 
 def recover_from_one_volume(release: Release) -> None:
-    recovered = Release(release.node, "kvcluster-recovered")
+    recovered = Release(release.kube, "kvcluster-recovered")
     source = f"restore.claim=data-{release.name}-2,restore.from=node,restore.dataDirectory=true"
     recovered.install(f"{source},tls.enabled=false,members=1,auth.password=chosen")
     recovered.upgrade("restore.from=")
@@ -305,7 +313,7 @@ def recover_from_one_volume(release: Release) -> None:
 
 def spread_over_zones(release: Release) -> None:
     """Uses the real scheduler on nodes without a kubelet. Zone a has the most nodes."""
-    node = release.node
+    kube = release.kube
     capacity = '{"status": {"capacity": {"cpu": "4", "memory": "16Gi", "pods": "9"}}}'
     for name in ("a1", "a2", "a3", "a4", "a5", "b1", "c1"):
         labels = {
@@ -313,12 +321,13 @@ def spread_over_zones(release: Release) -> None:
             "kubernetes.io/os": "none",
             "topology.kubernetes.io/zone": name[0],
         }
-        node.create("Node", name, {}, labels=labels)
-        node.shell(f"kubectl patch node {name} --subresource status --patch '{capacity}'")
+        kube.create("Node", name, {}, labels=labels)
+        kube.shell(f"kubectl patch node {name} --subresource status --patch '{capacity}'")
+        kube.add_volumes(name, 3)
     values = r"nodeSelector.kubernetes\.io/os=none,tolerations[0].operator=Exists"
-    node.run("helm", "install", "zones", CHART, f"--set={values}")
+    kube.run("helm", "install", "zones", CHART, f"--set={values}")
     hosts = "kubectl get pods -l app.kubernetes.io/instance=zones -o jsonpath={..nodeName}"
-    eventually(lambda: {host[0] for host in node.shell(hosts).split()} == set("abc"), "three zones")
+    eventually(lambda: {host[0] for host in kube.shell(hosts).split()} == set("abc"), "three zones")
 
 
 STEPS = (
@@ -338,7 +347,14 @@ STEPS = (
     upgrade_grown_release,
     import_from_redis,
     kill_leader,
-    change_setting,
+    proxy.reach_members_directly,
+    proxy.replace_proxies,
+    proxy.stop_all_members,
+    upgrade_members,
+    hosts.drain_hosts,
+    hosts.cut_off_host,
+    hosts.kill_host,
+    hosts.lose_host,
     scale_up,
     lose_volume,
     scale_down,

@@ -2,6 +2,7 @@
 tls:
   requireClientCertificates: true
   extraNames: [192.0.2.1]
+clusterEnabled: true
 archive: {url: "s3://bucket/production", every: 1s, envSecret: bucket}
 serviceAccount:
   create: true

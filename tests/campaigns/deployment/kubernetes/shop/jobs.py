@@ -22,10 +22,11 @@ app.conf.update(
         "visibility_timeout": 5,
         "unacked_restore_throttle": 1,
         "unacked_mutex_expire": 5,
-        "socket_connect_timeout": 2,
     },
     worker_redirect_stdouts=False,
 )
+if timeout := os.environ.get("CONNECT_TIMEOUT"):  # Only for a release without the proxy.
+    app.conf.broker_transport_options["socket_connect_timeout"] = float(timeout)
 
 
 def log(event: str, job: str) -> None:

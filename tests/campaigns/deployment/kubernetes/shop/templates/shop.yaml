@@ -19,6 +19,7 @@ spec:
           command: [/opt/kvcluster/bin/python, -uc, {{ $.Files.Get "jobs.py" | quote }}, {{ . }}]
           env:
             - {name: PYTHONPATH, value: /celery}
+            - {name: CONNECT_TIMEOUT, value: "2"}
             - name: PASSWORD
               valueFrom: {secretKeyRef: {name: {{ $.Release.Name }}-redis-password, key: redis-password}}
             - {name: BROKER, value: "redis://:$(PASSWORD)@{{ $.Release.Name }}-queue"}
