@@ -21,6 +21,8 @@ _TEMPLATE = """\
 global
   maxconn {all_connections}
   noreuseport
+  # After a reload, the old process checks no node, so it must not keep its connections.
+  hard-stop-after 1s
 
 # Follows the nodes to new addresses. If DNS fails, they keep their last addresses.
 resolvers dns
@@ -32,9 +34,6 @@ resolvers dns
   hold refused 24d
   hold timeout 24d
 
-defaults
-  default-server check inter 500ms rise 1 resolvers dns resolve-prefer ipv4 init-addr libc,none
-
 listen kvcluster
   bind {listen}
   mode tcp
@@ -45,22 +44,22 @@ listen kvcluster
   hash-type consistent
   stick-table type ipv6 size 100k
   stick on src
-  # A refused connection goes to another node. An unanswered one waits for the health check,
-  # because its client may give up, and the write would then overtake later ones.
+  # HAProxy forwards a waiting write even if its client has given up, so the wait must be short.
+  timeout connect 400ms
   option redispatch 1
-  timeout connect 30s
   # Idle timeouts would close subscribers. HAProxy warns that they are missing.
   option tcpka
   clitcpka-idle 30s
   srvtcpka-idle 10s
   srvtcpka-intvl 5s
-  srvtcpka-cnt 4
   timeout client-fin 1m
   timeout server-fin 1m
   # A node loses its connections after the section below has failed it for 2 seconds.
   option httpchk
   http-check send uri-lf /%[srv_name]
-  default-server addr {checks} fall 5 weight 100 on-marked-down shutdown-sessions
+  default-server check addr {checks} inter 500ms rise 1 fall 5
+  default-server weight 100 on-marked-down shutdown-sessions
+  default-server {resolution}
 {servers}
 
 # Fails a node that is not ready while another one is. If none is ready, nothing changes.
@@ -72,12 +71,15 @@ listen ready
   timeout server 5s
   timeout check 1s
   option httpchk GET /readyz
-  default-server fall 1
+  default-server check inter 500ms rise 1 fall 1
+  default-server {resolution}
 {http_servers}
   acl outage nbsrv(ready) eq 0
 {rules}
   http-request return status 503
 """
+# These must be on the last default-server line, because each such line resets some of them.
+_RESOLUTION = "resolvers dns resolve-prefer ipv4 resolve-opts allow-dup-ip init-addr libc,none"
 _RULE = """\
   http-request return status 200 if {{ path /{name} }} {{ srv_is_up(ready/{name}) }}
   http-request return status 200 if {{ path /{name} }} {{ srv_is_up(kvcluster/{name}) }} outage"""
@@ -108,8 +110,12 @@ def configuration(
         all_connections=max_connections + _CHECK_CONNECTIONS,
         client_connections=max_connections,
         listen=format_address(listen),
+        resolution=_RESOLUTION,
         checks=f"abns@kvcluster-{listen[0].replace(':', '.')}-{listen[1]}",
-        servers="\n".join(_server(name, node.host, node.port) for name, node in named.items()),
+        # Keepalives pause while data is unacknowledged. HAProxy 2.6 ignores tcp-ut as a default.
+        servers="\n".join(
+            f"{_server(name, node.host, node.port)} tcp-ut 15s" for name, node in named.items()
+        ),
         http_servers="\n".join(
             _server(name, node.host, node.http_port) for name, node in named.items()
         ),
@@ -117,8 +123,8 @@ def configuration(
     )
 
 
-def resolvable_host(host: str) -> str:
-    """Returns a form of `host` that HAProxy's resolver can follow.
+def resolvable_host(host: str) -> str | None:
+    """Returns a form of `host` that HAProxy's resolver can follow, or None for an unknown name.
 
     That resolver reads no hosts file and applies no search domain. A name from the hosts file
     therefore becomes its address, and a partial name gets its domain.
@@ -131,13 +137,14 @@ def resolvable_host(host: str) -> str:
             return min(found, key=lambda address: ":" in address)  # Nodes default to IPv4.
     with suppress(OSError, UnicodeError):
         full_name = socket.getaddrinfo(host, None, flags=socket.AI_CANONNAME)[0][3]
-        if full_name.lower().startswith(f"{host.lower()}."):
-            return full_name
-    return host
+        return full_name if full_name.lower().startswith(f"{host.lower()}.") else host
+    return None
 
 
 def _server(name: str, host: str, port: int) -> str:
-    return f"  server {name} {format_address((host, port))}"
+    # HAProxy ignores tcp-ut without an address family. A name can still resolve to IPv6.
+    family = "" if _is_ip(host) else "ipv4@"
+    return f"  server {name} {family}{format_address((host, port))}"
 
 
 def _is_ip(host: str) -> bool:

@@ -91,12 +91,21 @@ def _backends(nodes: Sequence[str], http_port: str | None) -> list[Backend]:
             f"or one for each of the {len(nodes)} nodes"
         )
     backends = [
-        Backend(resolvable_host(host), port, int(http))
+        Backend(_host(host), port, int(http))
         for (host, port), http in zip(addresses, http_ports, strict=True)
     ]
     if len({(node.host, node.http_port) for node in backends}) < len(backends):
         raise ValueError("two nodes have the same HTTP address. Check --nodes and --http-port")
     return backends
+
+
+def _host(name: str) -> str:
+    if (host := resolvable_host(name)) is None:
+        show.note(
+            f"warning: cannot resolve {name}. The proxy keeps asking DNS for exactly this name, "
+            "without a search domain. If it needs one, give the full name"
+        )
+    return host or name
 
 
 def _accepts_http(node: Backend) -> bool:

@@ -94,6 +94,12 @@ def node_of(client: socket.socket) -> int | None:
     return None
 
 
+def with_dns(text: str, dns: FakeDns) -> str:
+    """Makes a configuration ask only `dns`."""
+    text = text.replace("parse-resolv-conf", f"nameserver test 127.0.0.1:{dns.port}")
+    return text.replace("libc,none", "none")
+
+
 @pytest.fixture
 def rig(tmp_path: Path) -> Iterator[Rig]:
     with ExitStack() as stack:
@@ -136,22 +142,22 @@ def test_client_address_stays_on_one_node(rig: Rig) -> None:
     assert node_of(rig.connect(port)) == second
 
 
-def test_write_for_a_silent_node_reaches_no_other_node(rig: Rig) -> None:
-    """Its client may have timed out, and may have sent newer writes on another connection."""
-    port, healthy, silent = rig.reserve_port(), rig.nodes[0], rig.nodes[1]
+def test_write_for_a_silent_node_moves_on_within_half_a_second(rig: Rig) -> None:
+    """After a longer delay, its client may have sent newer writes on another connection."""
+    port, healthy = rig.reserve_port(), rig.nodes[0]
     # The kernel ignores further connection requests while the only place in the queue is taken.
-    listener = rig.stack.enter_context(socket.create_server(("127.0.0.1", 0), backlog=0))
-    rig.stack.enter_context(socket.create_connection(listener.getsockname()))
+    silent = rig.stack.enter_context(socket.create_server(("127.0.0.1", 0), backlog=0))
+    rig.stack.enter_context(socket.create_connection(silent.getsockname()))
     backends = [
         proxy.Backend("127.0.0.1", healthy.port, healthy.http_port),
-        proxy.Backend("127.0.0.1", listener.getsockname()[1], silent.http_port),
+        proxy.Backend("127.0.0.1", silent.getsockname()[1], rig.nodes[1].http_port),
     ]
-    rig.start_configuration(proxy.configuration(backends, ("127.0.0.1", port)), port)
+    text = proxy.configuration(backends, ("127.0.0.1", port))
+    # A busy machine would distort a measurement of the delay.
+    assert int(re.findall(r"timeout connect (\d+)ms", text.partition("listen ready")[0])[-1]) < 500
+    rig.start_configuration(text, port)
     clients = [rig.connect(port, source) for source in range(1, 41)]
-    for client in clients:
-        client.sendall(b"?")
-    silent.is_ready = False
-    assert set(map(node_of, clients)) == {healthy.number, None}
+    assert set(map(node_of, clients)) == {healthy.number}
 
 
 def test_proxies_choose_different_nodes_for_the_same_address(rig: Rig) -> None:
@@ -187,8 +193,7 @@ def test_proxy_follows_a_name_and_outlasts_a_failure_of_dns(rig: Rig) -> None:
     text = proxy.configuration(backends, ("127.0.0.1", port))
     # By default, HAProxy forgets an address after 30 seconds of any of these failures.
     assert set(re.findall(r"hold (\w+) 24d", text)) == {"nx", "other", "refused", "timeout"}
-    text = text.replace("parse-resolv-conf", f"nameserver test 127.0.0.1:{dns.port}")
-    rig.start_configuration(text.replace("libc,none", "none"), port)
+    rig.start_configuration(with_dns(text, dns), port)
     wait_until(lambda: node_of(rig.connect(port)) == 0, "the first address", interval=0.2)
     client = rig.connect(port)
 
@@ -197,6 +202,15 @@ def test_proxy_follows_a_name_and_outlasts_a_failure_of_dns(rig: Rig) -> None:
     assert (node_of(client), node_of(rig.connect(port))) == (0, 0)
     dns.addresses["kv1.test"] = "127.0.0.2"
     wait_until(lambda: node_of(rig.connect(port)) == new.number, "the new address", interval=0.2)
+
+
+def test_nodes_can_share_a_host_name(rig: Rig) -> None:
+    dns, port = FakeDns(rig.stack), rig.reserve_port()
+    dns.addresses["box.test"] = "127.0.0.1"
+    backends = [proxy.Backend("box.test", node.port, node.http_port) for node in rig.nodes]
+    rig.start_configuration(with_dns(proxy.configuration(backends, ("127.0.0.1", port)), dns), port)
+    rig.wait_for_checks()
+    assert list(map(node_of, rig.client_of_each_node(port))) == [0, 1, 2]
 
 
 def test_tls_passes_through_to_a_real_cluster(rig: Rig, start_cluster: StartCluster) -> None:
@@ -216,7 +230,7 @@ def test_tls_passes_through_to_a_real_cluster(rig: Rig, start_cluster: StartClus
     assert "warning: no node" not in (rig.directory / f"{port}.log").read_text()
 
 
-def test_command_warns_of_missing_http_ports_and_stops_on_sigterm(rig: Rig) -> None:
+def test_command_warns_of_missing_http_ports_and_handles_signals(rig: Rig) -> None:
     port, node = rig.reserve_port(), rig.nodes[0]
     options = f"--nodes=127.0.0.1:{node.port}", f"--http-port={rig.reserve_port()}"
     command = sys.executable, "-m", "kvcluster", "proxy", f"--listen={port}", *options
@@ -227,6 +241,12 @@ def test_command_warns_of_missing_http_ports_and_stops_on_sigterm(rig: Rig) -> N
     second = subprocess.run(command, capture_output=True, text=True, timeout=HANG_SECONDS)
     assert second.returncode != 0
     assert "Address already in use" in second.stderr
+
+    client = rig.connect(port)
+    assert node_of(client) == 0
+    process.send_signal(signal.SIGHUP)
+    wait_until(lambda: node_of(client) is None, "the old process to close its connection")
+    assert node_of(rig.connect(port)) == 0
 
     process.send_signal(signal.SIGTERM)
     process.wait(HANG_SECONDS)
@@ -269,11 +289,11 @@ def test_haproxy_accepts_ipv6_addresses(monkeypatch: pytest.MonkeyPatch, tmp_pat
         ("KV1", "10.0.0.1"),
         ("kv2", "kv2.example.com"),
         ("alias.example.com", "alias.example.com"),
-        ("unknown", "unknown"),
+        ("unknown", None),
     ],
 )
 def test_names_are_made_resolvable_for_haproxy(
-    host: str, expected: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    host: str, expected: str | None, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def look_up(name: str, *_: object, **__: object) -> list[tuple[object, ...]]:
         if name == "unknown":

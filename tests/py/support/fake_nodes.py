@@ -59,12 +59,11 @@ class FakeNode:
 class FakeDns:
     """Gives the IPv4 addresses in `addresses`. Every other query fails with `error_code`."""
 
-    SERVER_FAILURE, NO_SUCH_NAME, REFUSED = 2, 3, 5
+    SERVER_FAILURE, NO_SUCH_NAME = 2, 3
 
     def __init__(self, stack: ExitStack) -> None:
         self.addresses: dict[str, str] = {}
         self.error_code = self.NO_SUCH_NAME
-        self.queries = 0
         dns = self
 
         class Handler(socketserver.BaseRequestHandler):
@@ -76,7 +75,6 @@ class FakeDns:
 
     def answer(self, query: bytes) -> bytes:
         """Returns the response to a query with one question (RFC 1035, section 4.1)."""
-        self.queries += 1
         labels, at = [], 12
         while length := query[at]:
             labels.append(query[at + 1 : at + 1 + length].decode())
