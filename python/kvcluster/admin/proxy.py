@@ -15,7 +15,7 @@ HOSTS_FILE = Path("/etc/hosts")
 DEFAULT_MAX_CONNECTIONS = 8000
 # The health checks pass through HAProxy itself, and must work while clients are at their limit.
 _CHECK_CONNECTIONS = 100
-_HOST_NAME = re.compile(r"[\w-]+(\.[\w-]+)*\.?", re.ASCII)
+_HOST_NAME = re.compile(r"(?!\d+$)[\w-]+(\.[\w-]+)*\.?", re.ASCII)
 
 _TEMPLATE = """\
 global

@@ -1,6 +1,7 @@
 """`kvcluster proxy`."""
 
 import os
+import re
 import shutil
 import socket
 import sys
@@ -17,6 +18,7 @@ from kvcluster.cli.help_format import in_range
 from kvcluster.client.directory import HTTP_PORT_OFFSET, format_address, parse_address
 
 _REDIS_PORT = 6379
+_LOOPBACK = re.compile(r"127\.|::1$|localhost$")
 
 
 def proxy(
@@ -74,7 +76,12 @@ def proxy(
             f"warning: no node answers on its HTTP port ({ports}). Until one does, the proxy "
             "cannot detect a failed node. Start the nodes with --http-port, or correct --http-port"
         )
-    show.note(f"Starting HAProxy on {format_address(address)} for {len(backends)} nodes")
+    if not _LOOPBACK.match(address[0]) and any(_LOOPBACK.match(node.host) for node in backends):
+        show.note(
+            "warning: remote clients will reach a node from a loopback address, so protected mode "
+            "does not stop them. Give the nodes a password"
+        )
+    show.note(f"Starting HAProxy on {format_address(address)}. Ignore its warning about timeouts.")
     _run_haproxy(program, text)
 
 

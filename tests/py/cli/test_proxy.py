@@ -254,6 +254,15 @@ def test_command_warns_of_missing_http_ports_and_handles_signals(rig: Rig) -> No
         rig.connect(port)
 
 
+def test_command_warns_if_it_exposes_a_local_node(rig: Rig) -> None:
+    """HAProxy then fails, because this host lacks the address (RFC 5737)."""
+    node = rig.nodes[0]
+    options = f"--nodes=127.0.0.1:{node.port}", f"--http-port={node.http_port}"
+    command = sys.executable, "-m", "kvcluster", "proxy", "--listen=192.0.2.1", *options
+    result = subprocess.run(command, capture_output=True, text=True, timeout=HANG_SECONDS)
+    assert "protected mode does not stop them" in result.stderr
+
+
 @pytest.mark.parametrize(
     ("options", "error"),
     [
@@ -261,6 +270,7 @@ def test_command_warns_of_missing_http_ports_and_handles_signals(rig: Rig) -> No
         (("--nodes=10.0.0.1,10.0.0.1",), "same HTTP address"),
         (("--nodes=10.0.0.1,10.0.0.2", "--http-port=1,2,3"), "one for each of the 2 nodes"),
         (("--nodes=10.0.0.1:65500",), "invalid HTTP ports 65600"),
+        (("--nodes=10.0.0.1", "--listen=7000:7000"), "invalid host '7000'"),
         (("--nodes=10.0.0.1 backup.",), "invalid host"),
         (("--nodes=10.0.0.1", "--listen=/run/redis.sock"), "invalid host"),
     ],
