@@ -2,7 +2,8 @@
 {{- $name := print (include "kvcluster.name" .) "-proxy" }}
 {{- $proxy := .Values.proxy }}
 {{- /* Replacing a proxy closes its connections, so its pod takes nothing from the members' values that changes with them. */}}
-{{- $values := merge (pick $proxy "nodeSelector" "priorityClassName" "podLabels") (pick .Values "global" "image" "podSecurityContext" "commonLabels" "nameOverride") }}
+{{- $values := merge (pick $proxy "nodeSelector" "priorityClassName") (pick .Values "global" "image" "podSecurityContext" "commonLabels" "nameOverride") }}
+{{- $_ := set $values "podLabels" ($proxy.podLabels | default dict) }}
 {{- $_ := set $values "podAnnotations" ($proxy.podAnnotations | default dict) }}
 {{- $_ := set $values "tolerations" (dig "tolerations" (list (dict "operator" "Exists")) $proxy) }}
 {{- $pod := merge (dict "component" "proxy" "Values" $values "image" (include "kvcluster.proxyImage" .)) (pick . "Chart" "Release") }}
