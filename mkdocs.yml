@@ -73,6 +73,7 @@ nav:
   - Results:
       - Benchmarks: results/benchmarks.md
       - Job queues under failure: results/job-queues.md
+      - Clients in an outage: results/outages.md
       - Data larger than memory: results/large-data.md
       - Compatibility tests: results/compatibility.md
   - Internals:

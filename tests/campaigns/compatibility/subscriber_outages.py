@@ -1,8 +1,8 @@
 """Checks that subscribers with default settings receive messages again after an outage.
 
-Each program in `subscribers/` takes a port, subscribes to the channel `news`, and prints each
-message. All programs run at once, and connect to the same node. That node is without a majority for
-8, 18 and 60 s in turn. A case counts only if the program survives a Redis that is down for as long.
+The programs in `harness/clients/` run at once, and connect to the same node. That node is without a
+majority for 8, 18 and 60 s in turn. A case counts only if the program survives a Redis that is down
+for as long.
 """
 
 from __future__ import annotations
@@ -22,6 +22,7 @@ from tests.campaigns.compatibility.outcomes import Outcome, PartResult, compare
 from tests.campaigns.compatibility.page import Section
 from tests.campaigns.compatibility.runner import Log
 from tests.campaigns.harness import HarnessError
+from tests.campaigns.harness.clients import PROGRAMS
 from tests.campaigns.harness.packages import command_for
 from tests.campaigns.harness.processes import Process
 from tests.campaigns.harness.servers import (
@@ -32,7 +33,6 @@ from tests.campaigns.harness.servers import (
     send_command,
 )
 
-_PROGRAMS = Path(__file__).resolve().parent / "subscribers"
 # A node closes its subscribers after 5 s without a leader, and stops serving after 10 s.
 _OUTAGE_SECONDS = (8, 18, 60)
 _POLL_SECONDS = 0.25
@@ -41,18 +41,18 @@ _CONNECTIONS_PER_SECOND_MAX = 100
 _NODE, _OTHER_NODES = 1, (2, 3)
 _NOTE = """\
 Subscribers with default settings must receive messages again after their node has been without a
-majority for 8, 18 and 60 s. `redis-py-retrying` calls `listen()` again after a `ConnectionError`.
+majority for 8, 18 and 60 s. `redis-py-retrying` subscribes again after an error.
 """
 
 SUBSCRIBERS_TITLE = "Subscribers after an outage"
 SUBSCRIBERS = {
-    "ioredis-5": "ioredis_5.mjs",
-    "ioredis-6": "ioredis_6.mjs",
+    "ioredis-5": "ioredis.mjs",
+    "ioredis-6": "ioredis.mjs",
     "node-redis": "node_redis.mjs",
     "redis-py": "redis_py.py",
-    "redis-py-retrying": "redis_py_retrying.py",
+    "redis-py-retrying": "redis_py.py",
     "go-redis": "go_redis/main.go",
-    "lettuce": "LettuceSubscriber.java",
+    "lettuce": "LettuceClient.java",
     "redisson": "RedissonSubscriber.java",
 }
 
@@ -111,7 +111,11 @@ def _without_majority(cluster: LocalCluster, fault: str) -> Iterator[None]:
 
 
 def run_subscribers(faults: Sequence[str], work_dir: Path, log: Log) -> Section:
-    commands = {name: command_for(_PROGRAMS / source) for name, source in SUBSCRIBERS.items()}
+    commands = {
+        name: [*command_for(PROGRAMS / source), "listen" if name == "redis-py" else "subscribe"]
+        for name, source in SUBSCRIBERS.items()
+    }
+    commands["ioredis-5"][:0] = "env", "IOREDIS=ioredis-5"
     run = partial(_run_outages, commands, work_dir, log)
     with redis_server() as server:
         baseline = list(run("redis", server.port, partial(_redis_killed, server)))
@@ -142,11 +146,11 @@ def _run_outages(
 ) -> Iterator[Outcome]:
     """Keeps each program for all outages, but restarts it after a failure."""
     with ExitStack() as stack:
-        programs = {}
+        programs, env = {}, {"REDIS_URL": f"redis://127.0.0.1:{port}"}
         for name, command in commands.items():
             output = work_dir / f"subscribers-{fault}-{name}.log"
             output.unlink(missing_ok=True)
-            programs[name] = stack.enter_context(Process(*command, port, log=output))
+            programs[name] = stack.enter_context(Process(*command, env=env, log=output))
         for seconds in _OUTAGE_SECONDS:
             for program in programs.values():
                 program.ensure_running()

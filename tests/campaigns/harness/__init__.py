@@ -1,8 +1,8 @@
 """The code that the campaigns, the benchmarks and the Python tests share.
 
 `commands` runs programs to completion, `processes` runs them in the background, `servers` starts
-Redis or a cluster, `packages` installs third-party programs and libraries, and `jobs` drives job
-libraries during faults.
+Redis or a cluster, `packages` installs third-party programs and libraries, `clients` has a program
+for each Redis library, and `jobs` drives job libraries during faults.
 """
 
 import tomllib

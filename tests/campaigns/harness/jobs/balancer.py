@@ -1,31 +1,31 @@
-"""A load balancer that keeps all connections of the workers on one node of a store."""
+"""`kvcluster proxy`, which keeps all connections of the clients on one node of a store."""
 
 from __future__ import annotations
 
 from contextlib import ExitStack, suppress
-from pathlib import Path
 
 import redis
 
-from tests.campaigns.harness.commands import run
+from tests.campaigns.harness.commands import KVCLUSTER, run
 from tests.campaigns.harness.jobs.stores import PASSWORD, SENTINEL_PORT, Store, wait_for
 from tests.campaigns.harness.processes import Process
 
-_CONFIG = Path(__file__).with_name("haproxy.cfg")
-
 
 class Balancer:
-    """HAProxy on the loopback address of a private network. `stack` owns the process."""
+    """The proxy on the loopback address of a private network. `stack` owns the process.
+
+    Redis has no HTTP port, so the proxy never closes its connections.
+    """
 
     HOST = "127.0.0.1"
 
     def __init__(self, stack: ExitStack, store: Store) -> None:
         self._nodes = {f"{host}:{SENTINEL_PORT}": node for node, host in store.hosts.items()}
-        # The configuration has three servers. A single Redis stands in for all of them.
-        env = {f"NODE{node}": store.hosts.get(node, store.hosts[1]) for node in (1, 2, 3)}
-        env |= {"PORT": str(SENTINEL_PORT), "PASSWORD": PASSWORD}
+        options = "--nodes", ",".join(self._nodes), "--listen", f"{self.HOST}:{SENTINEL_PORT}"
         run("ip", "link", "set", "lo", "up")
-        stack.enter_context(Process("/usr/sbin/haproxy", "-f", _CONFIG, env=env))
+        stack.enter_context(
+            Process(*KVCLUSTER, "proxy", *options, "--max-connections=256", group=True)
+        )
         self.current_node()  # The first connection selects the node for all later ones.
 
     def current_node(self) -> int:

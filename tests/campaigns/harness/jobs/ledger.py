@@ -7,12 +7,12 @@ from collections.abc import Mapping, Set
 from dataclasses import dataclass
 from pathlib import Path
 
-_FILE = "ran.txt"
+FILE = "ran.txt"
 
 
 def record(job: int) -> None:
     """The job function. Appends the job number to a file in the worker's directory."""
-    with Path(_FILE).open("a") as file:
+    with Path(FILE).open("a") as file:
         file.write(f"{job}\n")
 
 
@@ -28,7 +28,7 @@ class Tally:
 
 def tally(folder: Path, acknowledged: Set[int]) -> Tally:
     """Compares the acknowledged jobs with those that ran in `folder`."""
-    file = folder / _FILE
+    file = folder / FILE
     runs = Counter(map(int, file.read_text().split("\n")[:-1] if file.exists() else []))
     duplicated = sum(count > 1 for count in runs.values())
     return Tally(len(acknowledged), sorted(acknowledged - runs.keys()), duplicated)

@@ -76,6 +76,14 @@ def _direct_url(hosts: Sequence[str]) -> str | None:
     return f"redis://:{PASSWORD}@{hosts[0]}:{SENTINEL_PORT}" if len(hosts) == 1 else None
 
 
+def ruby_options(hosts: Sequence[str]) -> dict[str, object]:
+    """Returns the options of redis-rb and Sidekiq."""
+    if url := _direct_url(hosts):
+        return {"url": url}
+    sentinels = [{"host": host, "port": SENTINEL_PORT, "password": PASSWORD} for host in hosts]
+    return {"url": f"redis://{SERVICE}", "password": PASSWORD, "sentinels": sentinels}
+
+
 def _sync_client(hosts: Sequence[str]) -> Any:
     return _client(redis, hosts, _RediscoveringConnection)
 
@@ -151,19 +159,15 @@ class Rq:
 class Sidekiq:
     """Runs sidekiq.rb. The producer process exits when its input closes."""
 
-    _PROGRAM = Path(__file__).with_name("sidekiq.rb")
+    PROGRAM = Path(__file__).with_name("sidekiq.rb")
 
     def __init__(self, hosts: Sequence[str]) -> None:
-        sentinels = [{"host": host, "port": SENTINEL_PORT, "password": PASSWORD} for host in hosts]
-        options = {"url": f"redis://{SERVICE}", "password": PASSWORD, "sentinels": sentinels}
-        if url := _direct_url(hosts):
-            options = {"url": url}
-        self._environment = os.environ | {"REDIS_OPTIONS": json.dumps(options)}
+        self._environment = os.environ | {"REDIS_OPTIONS": json.dumps(ruby_options(hosts))}
         self._producer: Any = None
 
     def enqueue(self, job: int) -> None:
         self._producer = self._producer or subprocess.Popen(
-            ["ruby", self._PROGRAM],
+            ["ruby", self.PROGRAM],
             env=self._environment,
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
@@ -174,7 +178,7 @@ class Sidekiq:
             raise redis.RedisError(reply)
 
     def work(self) -> None:
-        os.execvpe("sidekiq", ["sidekiq", "-r", str(self._PROGRAM)], self._environment)
+        os.execvpe("sidekiq", ["sidekiq", "-r", str(self.PROGRAM)], self._environment)
 
 
 class Taskiq:

@@ -14,22 +14,31 @@ import redis
 from redis.backoff import NoBackoff
 from redis.retry import Retry
 
+from kvcluster.client.directory import HTTP_PORT_OFFSET
 from kvcluster.native.binaries import find_binary
 from kvcluster.testing.guard import Guard
 from kvcluster.testing.namespaces import NamespaceNetwork
 from kvcluster.testing.waiting import wait_until
 from tests.campaigns.harness import HarnessError
+from tests.campaigns.harness.commands import run
 from tests.campaigns.harness.processes import Process
 from tests.campaigns.harness.servers import redis_command
 
 SERVICE = "mymaster"
 SENTINEL_PORT = 26379
+HTTP_PORT = SENTINEL_PORT + HTTP_PORT_OFFSET
 # Both stores require a password on non-loopback addresses. The network is private to the trial.
 PASSWORD = "benchmark"
+NFT = "/usr/sbin/nft"  # The PATH of an ordinary user lacks this directory.
 
 _NODES = (1, 2, 3)
 _REDIS_PORT = 6379
 POLL_SECONDS = 0.25
+# The namespace still answers ARP. As behind a router, nothing reveals that the host has died.
+_DROP_ALL_PACKETS = """table ip dead {
+    chain in { type filter hook input priority 0; policy drop; }
+    chain out { type filter hook output priority 0; policy drop; }
+}"""
 
 T = TypeVar("T")
 
@@ -48,17 +57,33 @@ def process_in(folder: Path, *command: object) -> Process:
 class Store(ABC):
     """Fault injection and primary discovery, shared by all stores. `stack` owns the nodes."""
 
+    _DATA_PORT = SENTINEL_PORT
+
     def __init__(self, stack: ExitStack, folder: Path) -> None:
         self._stack = stack
         self._folder = folder
         self._network = NamespaceNetwork(_NODES, stack.enter_context(closing(Guard())))
         self._processes: dict[int, list[Process]] = {node: [] for node in _NODES}
         self.hosts = {node: self._network.host(node) for node in _NODES}
+        self.dead_hosts: set[int] = set()
+
+    def process(self, node: int) -> Process:
+        return self._processes[node][0]
+
+    def query(self, node: int, *command: str) -> Any:
+        """Returns the node's unparsed reply, or None if the command fails."""
+        return self._query(node, self._DATA_PORT, *command)
 
     def kill(self, node: int) -> None:
         """Kills all processes of the node with SIGKILL."""
         for process in self._processes[node]:
             process.kill()
+
+    def kill_host(self, node: int) -> None:
+        """Drops all packets of the node and kills it, so that nothing resets its connections."""
+        self.dead_hosts.add(node)
+        run(*self._network.prefix(node), NFT, "-f", "-", stdin=_DROP_ALL_PACKETS)
+        self.kill(node)
 
     def pause(self, node: int) -> None:
         """Stops all processes of the node with SIGSTOP."""
@@ -73,6 +98,8 @@ class Store(ABC):
     def recover(self) -> None:
         """Heals the network and resumes or restarts every process that a fault has stopped."""
         self._network.heal()
+        while self.dead_hosts:
+            run(*self._network.prefix(self.dead_hosts.pop()), NFT, "delete table ip dead")
         for processes in self._processes.values():
             for process in processes:
                 process.send_signal(signal.SIGCONT)
@@ -113,7 +140,7 @@ class Store(ABC):
             HarnessError: The node has crashed.
         """
         for process in self._processes[node]:
-            if (code := process.exit_code) is not None:
+            if code := process.exit_code:  # A node that was asked to stop exits with 0.
                 raise HarnessError(f"node {node} exited with code {code}. See {process.log}")
         try:
             with redis.Redis(
@@ -143,16 +170,9 @@ class ClusterStore(Store):
                 find_binary("kvstore").resolve(),
                 *("--id", node, "--host", host, "--port", SENTINEL_PORT, "--peers", peers),
                 *("--requirepass-file", "password", "--peer-secret-file", "peer-secret"),
-                *flags,
+                *("--http-port", HTTP_PORT, *flags),
             ]
             self._start(node, "node", argv, files)
-
-    def process(self, node: int) -> Process:
-        return self._processes[node][0]
-
-    def query(self, node: int, *command: str) -> Any:
-        """Returns the node's unparsed reply, or None if the command fails."""
-        return self._query(node, SENTINEL_PORT, *command)
 
     def make_primary(self, node: int) -> None:
         """Transfers the leadership, and waits until all nodes know the new leader."""
@@ -171,6 +191,8 @@ class ClusterStore(Store):
 
 class RedisStore(Store):
     """Example 2 of the Sentinel documentation: a Redis server and a sentinel on each node."""
+
+    _DATA_PORT = _REDIS_PORT
 
     def __init__(self, stack: ExitStack, folder: Path, *, down_after_s: int) -> None:
         super().__init__(stack, folder)

@@ -5,7 +5,7 @@ import org.redisson.config.Config;
 public final class RedissonSubscriber {
   public static void main(String[] arguments) throws InterruptedException {
     var config = new Config();
-    config.useSingleServer().setAddress("redis://127.0.0.1:" + arguments[0]);
+    config.useSingleServer().setAddress(System.getenv("REDIS_URL"));
     // The default codec reads only the messages that Redisson has published.
     Redisson.create(config)
         .getTopic("news", StringCodec.INSTANCE)

@@ -1,0 +1,41 @@
+"""The additional role `listen` is a subscriber that exits when redis-py raises an error."""
+
+import math
+import sys
+from typing import Any
+
+import redis
+
+from kvcluster.testing.waiting import wait_until
+from tests.campaigns.harness.clients.settings import ROLE, SENTINELS, TIMEOUTS, URL, write_each_line
+
+
+def connect(**options: Any) -> Any:
+    login: dict[str, Any] = {"password": URL.password}
+    if SENTINELS:
+        return redis.Sentinel(SENTINELS, sentinel_kwargs=login).master_for("mymaster", **login)
+    return redis.Redis(str(URL.hostname), URL.port or 6379, password=URL.password, **options)
+
+
+def listen() -> None:
+    with client.pubsub(ignore_subscribe_messages=True) as subscriber:
+        subscriber.subscribe("news")
+        for message in subscriber.listen():
+            print(message["data"].decode())
+
+
+def listen_until_error() -> None:
+    try:
+        listen()
+    except redis.RedisError as error:
+        print(f"error: {error!r}")
+
+
+if ROLE == "write":
+    client = connect(**TIMEOUTS)
+    write_each_line(lambda number: client.rpush(sys.argv[2], number))
+else:
+    client = connect(**(TIMEOUTS and TIMEOUTS | {"socket_timeout": None}))
+    if ROLE == "listen":
+        listen()
+    wait_until(listen_until_error, "the end of the test", timeout=math.inf, interval=0.1)

@@ -1,0 +1,1 @@
+"""Measures how long real clients are out after a fault. See docs/results/outages.md."""

@@ -1,0 +1,83 @@
+"""Entry point of `./dev bench --outages`."""
+
+from __future__ import annotations
+
+import json
+import re
+import time
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+from typing import Annotated, Any
+
+import typer
+
+from kvcluster.cli.help_format import in_range
+from kvcluster.text.tables import markdown_table
+from tests.campaigns.harness import HarnessError
+from tests.campaigns.harness.commands import UNSHARE, python
+from tests.campaigns.harness.jobs.stores import process_in
+from tests.campaigns.outages import clients, latency, report, trial
+
+_LATENCY = "proxy/latency"
+_TRIALS = [_LATENCY, *(name for columns in report.TABLES.values() for name in columns)]
+
+
+def main(
+    *,
+    only: Annotated[
+        str, typer.Option(metavar="REGEX", help=f"Trials to run, of {', '.join(_TRIALS)}.")
+    ] = "",
+    rate: Annotated[
+        float, typer.Option(callback=in_range(1), help="Most writes or jobs per second per client.")
+    ] = 5,
+    parallel: Annotated[
+        int, typer.Option(callback=in_range(1), help="Number of concurrent trials.")
+    ] = 1,
+    output: Annotated[
+        Path | None,
+        typer.Option(
+            metavar="DIR", help="Directory for data, logs and tables (default: build/outages-TIME)."
+        ),
+    ] = None,
+) -> None:
+    """Measure how long each library is out after a fault.
+
+    The exit code is 1 if a client of the proxy is out for over 10 s or loses a write, or if a
+    rolling restart repeats a write or causes more than one error for a connection.
+    """
+    folder = output or Path("build", time.strftime("outages-%Y%m%d-%H%M%S"))
+    if not (names := [name for name in _TRIALS if re.search(only, name)]):
+        raise typer.BadParameter(f"no trial matches {only}")
+    commands = json.dumps(clients.install())
+
+    def run(name: str) -> Any:
+        argv = *UNSHARE, *python(), "-m", trial.__name__, *name.split("/"), commands, rate
+        with process_in(folder / name, *argv) as process:
+            if process.child.wait() != 0:
+                raise HarnessError(f"{name} failed. See {process.log}")
+        typer.echo(f"{name} has finished")
+        return json.loads((folder / name / trial.RESULT_FILE).read_text())
+
+    typer.echo(f"Writing logs and results to {folder}")
+    lines = []
+    if _LATENCY in names:  # It runs alone.
+        names.remove(_LATENCY)
+        lines = [
+            "## Latency",
+            "",
+            *markdown_table(latency.HEADINGS, run(_LATENCY), numeric_columns=6),
+        ]
+    with ThreadPoolExecutor(parallel) as pool:
+        results = {
+            name: {client: trial.Result(**fields) for client, fields in result.items()}
+            for name, result in zip(names, pool.map(run, names), strict=True)
+        }
+    text = "\n".join([*report.tables(results), *lines, ""])
+    (folder / "tables.md").write_text(text)
+    violations = sorted(report.violations(results))
+    typer.echo("\n".join([text, *(f"FAIL: {each}" for each in violations)]))
+    raise typer.Exit(1 if violations else 0)
+
+
+if __name__ == "__main__":
+    typer.run(main)

@@ -1,0 +1,173 @@
+"""Runs the programs of `harness/clients/`, and records when each of them works."""
+
+from __future__ import annotations
+
+import itertools
+import json
+import select
+import threading
+import time
+from collections.abc import Iterable, Mapping, Sequence
+from contextlib import ExitStack, suppress
+from dataclasses import dataclass, field
+from pathlib import Path
+
+from tests.campaigns.harness import BUILD
+from tests.campaigns.harness.clients import PROGRAMS
+from tests.campaigns.harness.jobs import ledger
+from tests.campaigns.harness.jobs.libraries import Sidekiq, ruby_options
+from tests.campaigns.harness.jobs.stores import PASSWORD, SENTINEL_PORT
+from tests.campaigns.harness.packages import command_for, install_python
+from tests.campaigns.harness.processes import Process
+
+JOB_LIBRARIES = ("BullMQ", "Celery", "Sidekiq")
+_POLL_SECONDS = 0.05
+_RUBY_TIMEOUTS = {"connect_timeout": 2, "tcp_keepalive": 15}
+
+# The commands of each client by role. A writer has `write`, a subscriber has `subscribe`, and a job
+# queue has `write` and `work`.
+Commands = Mapping[str, Mapping[str, Sequence[str]]]
+
+
+def install() -> Commands:
+    old_redis_py = install_python(BUILD / "campaigns" / "redis-py-5", "redis==5.2.1")
+    libraries = {
+        "redis-py 5": command_for(PROGRAMS / "redis_py.py", old_redis_py),
+        "redis-py 8": command_for(PROGRAMS / "redis_py.py"),
+        "ioredis 5": ["env", "IOREDIS=ioredis-5", *command_for(PROGRAMS / "ioredis.mjs")],
+        "ioredis 6": command_for(PROGRAMS / "ioredis.mjs"),
+        "node-redis": command_for(PROGRAMS / "node_redis.mjs"),
+        "go-redis": command_for(PROGRAMS / "go_redis/main.go"),
+        "Lettuce": command_for(PROGRAMS / "LettuceClient.java"),
+        "phpredis": command_for(PROGRAMS / "phpredis.php"),
+        "redis-rb": command_for(PROGRAMS / "redis_rb.rb"),
+    }
+    commands = {name: {"write": [*argv, "write", name]} for name, argv in libraries.items()}
+    for name, source in ("BullMQ", "bullmq.mjs"), ("Celery", "celery_jobs.py"):
+        commands[name] = {
+            role: [*command_for(PROGRAMS / source), role] for role in ("write", "work")
+        }
+    sidekiq = str(Sidekiq.PROGRAM)
+    commands["Sidekiq"] = {"write": ["ruby", sidekiq], "work": ["sidekiq", "-r", sidekiq]}
+    for name, argv in libraries.items():
+        commands[f"{name} subscriber"] = {"subscribe": [*argv, "subscribe"]}
+    return commands
+
+
+def environment(hosts: Sequence[str], *, has_timeouts: bool) -> dict[str, str]:
+    """Returns the settings of the programs. Several hosts are sentinels."""
+    return {
+        "REDIS_URL": f"redis://:{PASSWORD}@{hosts[0]}:{SENTINEL_PORT}",
+        "REDIS_OPTIONS": json.dumps(ruby_options(hosts) | (_RUBY_TIMEOUTS if has_timeouts else {})),
+        "JAVA_TOOL_OPTIONS": "-XX:TieredStopAtLevel=1 -XX:+UseSerialGC",  # Saves CPU time.
+        **({"SENTINELS": ",".join(hosts)} if len(hosts) > 1 else {}),
+        **({"TIMEOUTS": "1"} if has_timeouts else {}),
+    }
+
+
+@dataclass
+class History:
+    """The times at which numbered writes, jobs or messages were sent, and first took effect."""
+
+    sent: dict[int, float] = field(default_factory=dict)
+    done: dict[int, float] = field(default_factory=dict)
+    errors: list[float] = field(default_factory=list)
+
+    def back_at(self, since: float) -> float | None:
+        """Returns when something sent after `since` first succeeded without a later error."""
+        last_error = max(self.errors, default=since)
+        times = [
+            done
+            for number, done in self.done.copy().items()
+            if self.sent[number] >= since and done >= last_error
+        ]
+        return min(times, default=None)
+
+    def longest_pause(self, since: float) -> float:
+        times = sorted(done for done in self.done.copy().values() if done >= since)
+        return max(later - earlier for earlier, later in itertools.pairwise([since, *times]))
+
+
+class Client:
+    """A writer, a subscriber, or the producer and worker of a queue. `stack` owns the processes.
+
+    `published` has the times of the messages for a subscriber.
+    """
+
+    def __init__(
+        self,
+        stack: ExitStack,
+        folder: Path,
+        commands: Mapping[str, Sequence[str]],
+        env: Mapping[str, str],
+        published: dict[int, float],
+    ) -> None:
+        folder.mkdir()
+        self.folder = folder
+        self.history = History(published if "subscribe" in commands else {})
+        self.acknowledged: set[int] = set()
+        self.processes = {
+            role: stack.enter_context(
+                Process(
+                    *argv,
+                    cwd=folder,
+                    env=env,
+                    log=folder / f"{role}.log",
+                    pipes=role == "write",
+                    group=role == "work",  # Celery forks.
+                )
+            )
+            for role, argv in commands.items()
+        }
+        self.is_writer = commands.keys() == {"write"}
+        output = folder / (ledger.FILE if "work" in commands else "subscribe.log")
+        self._output = None if self.is_writer else stack.enter_context(output.open("a+"))
+        self._unfinished_line = ""
+
+    @property
+    def has_exited(self) -> bool:
+        return any(process.exit_code is not None for process in self.processes.values())
+
+    def write(self, per_second: float, stop: threading.Event) -> None:
+        """Sends one number at a time. Only the library can repeat a write."""
+        child = self.processes["write"].child
+        assert child.stdin is not None
+        assert child.stdout is not None
+        for number in itertools.count(1):
+            if stop.wait(1 / per_second):
+                return
+            self.history.sent[number] = time.monotonic()
+            with suppress(BrokenPipeError):
+                child.stdin.write(b"%d\n" % number)
+            while not select.select([child.stdout], [], [], 1)[0]:
+                if stop.is_set():
+                    return
+            if not (reply := child.stdout.readline()):
+                return
+            if reply != b"ok\n":
+                self._record_error(reply.decode())
+                continue
+            self.acknowledged.add(number)
+            if self.is_writer:
+                self.history.done[number] = time.monotonic()
+
+    def read_output(self) -> None:
+        """Records the jobs that have run or the messages that have arrived."""
+        if self._output is None:
+            return
+        *lines, self._unfinished_line = (self._unfinished_line + self._output.read()).split("\n")
+        for line in lines:
+            if line.isdecimal():
+                self.history.done.setdefault(int(line), time.monotonic())
+            elif line.startswith("error"):
+                self._record_error(line)
+
+    def _record_error(self, text: str) -> None:
+        self.history.errors.append(time.monotonic())
+        print(f"{time.monotonic():.2f} {self.folder.name}: {text.strip():.200}")
+
+
+def read_outputs(clients: Iterable[Client], stop: threading.Event) -> None:
+    while not stop.wait(_POLL_SECONDS):
+        for client in clients:
+            client.read_output()

@@ -1,0 +1,77 @@
+"""The tables of docs/results/outages.md, and the requirements for the proxy."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+
+from kvcluster.text.tables import markdown_table
+from tests.campaigns.outages.clients import JOB_LIBRARIES
+from tests.campaigns.outages.trial import LIMIT_SECONDS, Result
+
+_RECOVERY_SECONDS_MAX = 10
+_FAULTS = {
+    "kill": "Killed process",
+    "dead-host": "Dead host",
+    "freeze": "Frozen node",
+    "cut-off": "Cut off",
+    "outage": "No majority",
+    "restart": "Rolling restart",
+}
+# The columns of each table, by trial. The name of a trial is SETUP/FAULT.
+TABLES = {
+    "With the proxy": {f"proxy/{fault}": title for fault, title in _FAULTS.items()},
+    "Behind a plain Service": {
+        **{f"service/{fault}": title for fault, title in _FAULTS.items()},
+        "timeouts/dead-host": "Dead host, with timeouts",
+    },
+    "Redis": {
+        "sentinel-30/dead-host": "Dead host, Sentinel at 30 s",
+        "sentinel-5/dead-host": "Dead host, Sentinel at 5 s",
+        "redis/outage": "Down for 20 s",
+        "redis/restart": "Restart",
+    },
+}
+
+# The results by trial and client.
+Results = Mapping[str, Mapping[str, Result]]
+
+
+def tables(results: Results) -> Iterator[str]:
+    for title, columns in TABLES.items():
+        if trials := [trial for trial in columns if trial in results]:
+            rows = [
+                [client, *(_cell(trial, results[trial][client]) for trial in trials)]
+                for client in results[trials[0]]
+            ]
+            headings = "Client", *(columns[trial] for trial in trials)
+            yield from (f"## {title}", "", *markdown_table(headings, rows), "")
+
+
+def _cell(trial: str, result: Result) -> str:
+    text = "**exited**" if result.has_exited else f"**over {LIMIT_SECONDS}**"
+    if result.seconds is not None:
+        text = f"{result.seconds:.1f}"
+    errors = result.errors if trial.endswith("/restart") else 0
+    counts = {
+        "error" if errors == 1 else "errors": errors,
+        "lost": result.lost,
+        "repeated": result.repeated,
+    }
+    return ", ".join([text, *(f"{count} {what}" for what, count in counts.items() if count)])
+
+
+def violations(results: Results) -> Iterator[str]:
+    """Describes each broken requirement. A library may be slow if it is also slow with Redis."""
+    for trial in TABLES["With the proxy"].keys() & results.keys():
+        on_redis = results.get("redis/outage" if trial == "proxy/outage" else "redis/restart", {})
+        for client, result in results[trial].items():
+            is_excused = client in on_redis and _is_slow(on_redis[client])
+            # A job library delivers a job again if it could not acknowledge it.
+            has_repeated = result.repeated and client not in JOB_LIBRARIES
+            is_disturbed = trial == "proxy/restart" and (result.errors > 1 or has_repeated)
+            if result.lost or is_disturbed or (_is_slow(result) and not is_excused):
+                yield f"{trial}: {client}: {_cell(trial, result)}"
+
+
+def _is_slow(result: Result) -> bool:
+    return result.seconds is None or result.seconds > _RECOVERY_SECONDS_MAX

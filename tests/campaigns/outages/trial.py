@@ -1,0 +1,281 @@
+"""Runs all clients through one fault, in a child process with a private network."""
+
+from __future__ import annotations
+
+import itertools
+import json
+import signal
+import sys
+import threading
+import time
+from collections.abc import Callable, Iterable
+from contextlib import ExitStack, suppress
+from dataclasses import asdict, dataclass
+from functools import partial
+from pathlib import Path
+
+import yaml
+
+from kvcluster.errors import Timeout
+from kvcluster.testing.waiting import wait_until
+from tests.campaigns.harness import ROOT, HarnessError
+from tests.campaigns.harness.jobs import ledger
+from tests.campaigns.harness.jobs.balancer import Balancer
+from tests.campaigns.harness.jobs.stores import (
+    POLL_SECONDS,
+    ClusterStore,
+    RedisStore,
+    SingleRedisStore,
+    Store,
+    wait_for,
+)
+from tests.campaigns.harness.processes import in_background
+from tests.campaigns.outages import latency
+from tests.campaigns.outages.clients import Client, Commands, environment, read_outputs
+from tests.campaigns.outages.service import Service
+
+LIMIT_SECONDS = 60
+RESULT_FILE = "result.json"
+_OUTAGE_SECONDS = 20
+# A fault outlasts leader-wait-ms, even if all clients have recovered.
+_FAULT_SECONDS_MIN = 15
+# Time for lazy connections to open before a fault, and for late effects after it.
+_SETTLE_SECONDS = 5
+# The chart's preStop hook.
+_PRE_STOP_SECONDS = 5
+# BullMQ needs up to 90 s to run a stalled job again.
+_DRAIN_SECONDS = 100
+_MESSAGES_PER_SECOND = 10
+_LASTING_FAULTS = {
+    "kill": Store.kill,
+    "dead-host": Store.kill_host,
+    "freeze": Store.pause,
+    "cut-off": Store.partition,
+}
+
+
+@dataclass(frozen=True, slots=True)
+class Result:
+    """What one client saw.
+
+    Attributes:
+        seconds: the time until it worked again, or None if it did not. For a restart, this is the
+            longest pause.
+        errors: the errors that the application saw. For a restart, this is the maximum per node.
+    """
+
+    seconds: float | None
+    errors: int = 0
+    has_exited: bool = False
+    acknowledged: int = 0
+    lost: int = 0
+    repeated: int = 0
+
+
+# The seconds and the errors of each client.
+_Outages = dict[str, tuple[float | None, int]]
+
+
+def _wait(condition: Callable[[], bool], seconds: float) -> None:
+    """Waits until the condition holds, but at most for the given time."""
+    with suppress(Timeout):
+        wait_until(condition, "the clients", timeout=seconds, interval=POLL_SECONDS)
+
+
+def _run_for(seconds: float) -> None:
+    _wait(lambda: False, seconds)
+
+
+def _mark(event: str) -> float:
+    now = time.monotonic()
+    print(f"{now:.2f} {event}")
+    return now
+
+
+def _start_store(stack: ExitStack, setup: str) -> Store:
+    if setup == "redis":
+        return SingleRedisStore(stack, Path.cwd())
+    if setup.startswith("sentinel"):
+        return RedisStore(stack, Path.cwd(), down_after_s=int(setup.partition("-")[2]))
+    settings = yaml.safe_load((ROOT / "deploy/helm/kvcluster/values.yaml").read_text())["settings"]
+    return ClusterStore(stack, Path.cwd(), [f"--{flag}={each}" for flag, each in settings.items()])
+
+
+class _Trial:
+    """A store and its clients. All connections start on `node`, which is the primary."""
+
+    def __init__(self, stack: ExitStack, setup: str) -> None:
+        self.store = _start_store(stack, setup)
+        self.node = wait_for(self.store.healthy_primary, "the store to start")
+        self._hosts = list(self.store.hosts.values())
+        self._has_timeouts = setup == "timeouts"
+        self._service: Service | None = None
+        self._proxy: Balancer | None = None
+        self._clients: dict[str, Client] = {}
+        self._published: dict[int, float] = {}
+        self._failed_node: int | None = None
+        if setup == "proxy":
+            self._proxy, self._hosts = Balancer(stack, self.store), [Balancer.HOST]
+            self.node = self._proxy.current_node()
+        elif isinstance(self.store, ClusterStore):
+            self._service, self._hosts = Service(stack, self.store, {self.node}), [Service.HOST]
+        self._lead()
+
+    def run(
+        self, stack: ExitStack, fault: str, commands: Commands, rate: float
+    ) -> dict[str, Result]:
+        env = environment(self._hosts, has_timeouts=self._has_timeouts)
+        for name, roles in commands.items():
+            self._clients[name] = Client(stack, Path(name), roles, env, self._published)
+        clients = self._clients.values()
+        writers = [partial(each.write, rate) for each in clients if "write" in each.processes]
+        with in_background(self._publish, partial(read_outputs, clients), *writers):
+            wait_for(
+                lambda: all(each.history.done or each.has_exited for each in clients), "the clients"
+            )
+            if failed := [name for name, each in self._clients.items() if each.has_exited]:
+                raise HarnessError(f"{', '.join(failed)} did not start")
+            _run_for(_SETTLE_SECONDS)
+            self._lead()
+            if self._proxy and self._proxy.current_node() != self.node:
+                raise HarnessError("the proxy moved the clients before the fault")
+            self._select(self.store.hosts)
+            outages = self._restart_nodes() if fault == "restart" else self._fail(fault)
+            _run_for(_SETTLE_SECONDS)
+            # A client must also survive the return of the node.
+            recovered = [name for name, (seconds, _) in outages.items() if seconds is not None]
+            for name in self._await_clients(time.monotonic(), recovered):
+                outages[name] = None, outages[name][1]
+        exited = {name for name, client in self._clients.items() if client.has_exited}
+        tallies = self._drain([name for name, (seconds, _) in outages.items() if seconds is None])
+        return {
+            name: Result(
+                *outages[name],
+                name in exited,
+                each.acknowledged,
+                len(each.never_ran),
+                each.ran_again,
+            )
+            for name, each in tallies.items()
+        }
+
+    def _lead(self) -> None:
+        if isinstance(self.store, ClusterStore):
+            self.store.make_primary(self.node)
+
+    def _select(self, nodes: Iterable[int]) -> None:
+        if self._service is not None:
+            self._service.select(set(nodes))
+
+    def _publish(self, stop: threading.Event) -> None:
+        """Publishes directly on each node that has not failed."""
+        for number in itertools.count(1):
+            if stop.wait(1 / _MESSAGES_PER_SECOND):
+                return
+            nodes = [node for node in self.store.hosts if node != self._failed_node] or [self.node]
+            self._published[number] = time.monotonic()
+            self.store.query(nodes[number % len(nodes)], "PUBLISH", "news", str(number))
+
+    def _await_clients(self, since: float, names: Iterable[str]) -> list[str]:
+        """Returns the clients that have not worked again within the limit."""
+
+        def failed() -> list[str]:
+            return [name for name in names if self._clients[name].history.back_at(since) is None]
+
+        _wait(lambda: not failed(), since + LIMIT_SECONDS - time.monotonic())
+        return failed()
+
+    def _errors(self, name: str, since: float) -> int:
+        return sum(each >= since for each in self._clients[name].history.errors)
+
+    def _fail(self, fault: str) -> _Outages:
+        if fault in _LASTING_FAULTS:
+            self._failed_node = self.node
+            _run_for(2 / _MESSAGES_PER_SECOND)  # The publisher leaves the node.
+        start = _mark(f"{fault} at node {self.node}")
+        if fault in _LASTING_FAULTS:
+            _LASTING_FAULTS[fault](self.store, self.node)
+        else:
+            for node in self.store.hosts.keys() - {self.node} or {self.node}:
+                self.store.kill(node)
+            _run_for(_OUTAGE_SECONDS)
+            self.store.recover()
+        since = _mark("only later requests count")
+        clock_start = start if fault in _LASTING_FAULTS else since
+        _run_for(_FAULT_SECONDS_MIN)
+        self._await_clients(since, self._clients)
+        outages: _Outages = {}
+        for name, client in self._clients.items():
+            back = client.history.back_at(since)
+            outages[name] = None if back is None else back - clock_start, self._errors(name, start)
+        _mark("the fault ends")
+        self.store.recover()
+        wait_for(self.store.healthy_primary, "the store to recover")
+        self._failed_node = None
+        return outages
+
+    def _restart_nodes(self) -> _Outages:
+        """Restarts each node. The proxy's current node is next, unless it has been restarted."""
+        start, remaining = time.monotonic(), set(self.store.hosts)
+        errors, failed = dict.fromkeys(self._clients, 0), set[str]()
+        while remaining:
+            used = self._proxy.current_node() if self._proxy else self.node
+            remaining.remove(node := used if used in remaining else min(remaining))
+            self._failed_node = node
+            self._select(self.store.hosts.keys() - {node})
+            _run_for(_PRE_STOP_SECONDS)
+            since = _mark(f"restarting node {node}")
+            process = self.store.process(node)
+            process.send_signal(signal.SIGTERM)
+            if code := process.child.wait(LIMIT_SECONDS):
+                raise HarnessError(f"node {node} exited with code {code}")
+            process.ensure_running()
+            wait_for(self.store.healthy_primary, f"node {node} to rejoin")
+            self._select(self.store.hosts)
+            _run_for(_SETTLE_SECONDS)
+            failed.update(self._await_clients(time.monotonic(), self._clients.keys() - failed))
+            errors = {name: max(most, self._errors(name, since)) for name, most in errors.items()}
+        return {
+            name: (None if name in failed else client.history.longest_pause(start), errors[name])
+            for name, client in self._clients.items()
+        }
+
+    def _drain(self, failed: Iterable[str]) -> dict[str, ledger.Tally]:
+        """Returns the tallies once all jobs have run, or no more of them run."""
+        for name in failed:  # The backlog of a worker that hangs must not count as lost.
+            if worker := self._clients[name].processes.get("work"):
+                worker.kill()
+                worker.ensure_running()
+        primary = wait_for(self.store.healthy_primary, "a primary")
+        for name, client in self._clients.items():
+            if client.is_writer:
+                numbers = wait_for(
+                    partial(self.store.query, primary, "LRANGE", name, "0", "-1"), name
+                )
+                (client.folder / ledger.FILE).write_text("\n".join([*numbers, ""]))
+
+        def tallies() -> dict[str, ledger.Tally]:
+            return {
+                name: ledger.tally(c.folder, c.acknowledged) for name, c in self._clients.items()
+            }
+
+        previous = None
+        while (pending := ledger.total_lost(tallies())) != previous:
+            _wait(lambda: not ledger.total_lost(tallies()), _DRAIN_SECONDS)
+            previous = pending
+        return tallies()
+
+
+def _main(setup: str, fault: str, commands: str, rate: str) -> None:
+    result: object
+    with ExitStack() as stack:
+        trial = _Trial(stack, setup)
+        if fault == "latency":
+            result = latency.measure(trial.store.hosts[trial.node], Balancer.HOST)
+        else:
+            result = trial.run(stack, fault, json.loads(commands), float(rate))
+    Path(RESULT_FILE).write_text(json.dumps(result, default=asdict))
+
+
+if __name__ == "__main__":
+    _main(*sys.argv[1:])

@@ -1,0 +1,64 @@
+"""Tests how the outage benchmark measures and judges, and that it runs the guide's settings."""
+
+import re
+from pathlib import Path
+
+import pytest
+
+from tests.campaigns.harness.clients import PROGRAMS
+from tests.campaigns.outages import clients
+from tests.campaigns.outages.clients import History
+from tests.campaigns.outages.report import violations
+from tests.campaigns.outages.trial import Result
+from tests.py.support.repository import ROOT
+
+
+def test_write_sent_before_the_fault_does_not_end_the_outage() -> None:
+    assert History(sent={1: 9, 2: 13}, done={1: 11, 2: 14}).back_at(since=10) == 14
+
+
+def test_later_error_prolongs_the_outage() -> None:
+    history = History(sent={1: 11, 2: 12, 3: 16}, done={1: 11}, errors=[15])
+    assert history.back_at(since=10) is None
+    history.done[3] = 17
+    assert history.back_at(since=10) == 17
+
+
+@pytest.mark.parametrize(
+    ("trial", "result", "fails"),
+    [
+        ("proxy/dead-host", Result(10, errors=5, repeated=1), False),
+        ("proxy/dead-host", Result(10.1), True),
+        ("proxy/dead-host", Result(None), True),
+        ("proxy/dead-host", Result(1, lost=1), True),
+        ("proxy/restart", Result(1, errors=1), False),
+        ("proxy/restart", Result(1, errors=2), True),
+        ("proxy/restart", Result(1, repeated=1), True),
+        ("service/dead-host", Result(None, lost=1), False),
+    ],
+)
+def test_requirements_apply_to_the_proxy(trial: str, result: Result, *, fails: bool) -> None:
+    assert any(violations({trial: {"library": result}})) == fails
+
+
+def test_slow_library_is_excused_only_by_the_same_outage_of_redis() -> None:
+    slow = {"library": Result(12)}
+    results = {"proxy/outage": slow, "proxy/kill": slow, "redis/outage": slow}
+    assert list(violations(results)) == ["proxy/kill: library: 12.0"]
+
+
+def test_programs_use_the_timeouts_of_the_guide() -> None:
+    def normalized(text: str) -> str:
+        return re.sub(r"""[\s"']""", "", text).replace("=", ":")
+
+    guide = (ROOT / "docs/guides/connecting.md").read_text()
+    section = guide.partition("## Timeouts without the proxy")[2].partition("\n## ")[0]
+    cells = "".join(re.findall(r"(?m)^\|[^|]+\|([^|]+)\|", section))
+    settings = re.findall(r"`([^`]+)`", cells)
+    files = [
+        Path(clients.__file__),
+        *filter(lambda path: path.suffix != ".pyc", PROGRAMS.rglob("*.*")),
+    ]
+    sources = normalized("".join(file.read_text() for file in files))
+    assert len(settings) > 10
+    assert [each for each in settings if normalized(each) not in sources] == []
