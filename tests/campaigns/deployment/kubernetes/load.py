@@ -66,12 +66,17 @@ class Load:
         labels = {"app.kubernetes.io/name": "load"}
         template = {"metadata": {"labels": labels}, "spec": pod}
         spec = {"selector": {"matchLabels": labels}, "template": template}
+        # A real host has its own CPUs. Waiting for shared ones would count as an outage.
+        for host in self._release.kube.hosts.values():
+            host.set_cpu_weight(8)
         self._release.kube.create("DaemonSet", "load", spec)
         self._release.kube.shell(f"kubectl rollout status {_POD} --timeout 5m")
         self.wait_for_progress()
 
     def stop(self) -> None:
         self._release.kube.shell(f"kubectl delete {_POD} --cascade=foreground")
+        for host in self._release.kube.hosts.values():
+            host.set_cpu_weight(1)
         lists = " ".join(f"writes:{writer}" for writer in self._writers)
         self._release.exec(f"kv_client del {lists} celery unacked unacked_index")
 

@@ -56,6 +56,10 @@ class Machine:
         """Kills all processes of the machine."""
         self._power.close()
 
+    def set_cpu_weight(self, weight: int) -> None:
+        """Sets the machine's share of busy CPUs, relative to that of a new machine."""
+        self.shell(f"echo {weight * 1024} >/sys/fs/cgroup/cpu/cpu.shares")
+
     def run(self, *command: str | Path, stdin: str = "") -> str:
         enter = ("nsenter", f"--target={self.init_pid}", *NAMESPACES, *self._environment)
         return run(*enter, *command, stdin=stdin, timeout=900)

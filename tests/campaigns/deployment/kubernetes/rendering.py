@@ -58,7 +58,7 @@ def render_twice(release: Release) -> None:
 def render_conventional_values(release: Release) -> None:
     values = (
         "backup.claim=b,archive.claim=b,nameOverride=queue,global.imageRegistry=mirror.example,"
-        "global.imagePullSecrets={a},image.pullSecrets[0].name=b"
+        "global.imagePullSecrets={a},image.pullSecrets[0].name=b,proxy.enabled=true"
     )
     for resource in yaml.safe_load_all(release.render(values)):
         assert resource["metadata"]["name"].startswith("kvcluster-queue"), resource

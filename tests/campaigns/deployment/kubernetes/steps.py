@@ -186,6 +186,8 @@ def scale_down(release: Release) -> None:
     with pytest.raises(CommandError, match="belongs to a removed member"):
         release.upgrade("members=5")
     release.kube.shell(f"kubectl delete pvc data-{release.name}-3 data-{release.name}-4")
+    for verb in ("restart", "status"):
+        release.kube.shell(f"kubectl rollout {verb} daemonset/{release.name}-proxy")
 
 
 def scale_up_and_roll_back(release: Release) -> None:

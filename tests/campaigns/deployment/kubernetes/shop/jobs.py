@@ -38,7 +38,7 @@ task = app.task(log, name="log")
 
 def produce(jobs: Iterable[str]) -> None:
     connection = app.connection_for_write()
-    for job, _ in zip(jobs, poll(math.inf, interval=0.05), strict=False):
+    for job, _ in zip(jobs, poll(math.inf, interval=0.1), strict=False):
         try:
             task.apply_async(("done", job), task_id=job, connection=connection, retry=False)
             log("acknowledged", job)
