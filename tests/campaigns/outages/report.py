@@ -49,7 +49,7 @@ def tables(results: Results) -> Iterator[str]:
 
 def _cell(trial: str, result: Result) -> str:
     text = "**exited**" if result.has_exited else f"**over {LIMIT_SECONDS}**"
-    if result.seconds is not None:
+    if result.seconds is not None and result.seconds <= LIMIT_SECONDS:
         text = f"{result.seconds:.1f}"
     errors = result.errors if trial.endswith("/restart") else 0
     counts = {
