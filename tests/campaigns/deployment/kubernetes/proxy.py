@@ -25,10 +25,12 @@ def unchanged(release: Release) -> Iterator[None]:
 
 def turn_on_and_roll_back(release: Release) -> None:
     members = release.pods("member", _IDENTITY)
-    with under_load(release):
+    # As the runbook says, only open connections work while the first proxies start.
+    with under_load(release, writers=("default", "patient")) as load:
         release.upgrade("proxy.enabled=true")
+    load.check_orderly(restarts=0)
     with under_load(release):
-        release.kube.shell(f"helm rollback {release.name} --wait")
+        release.roll_back()
         eventually(lambda: not release.pods("proxy", "{..uid}"), "the end of the proxies")
     assert release.pods("member", _IDENTITY) == members
 

@@ -36,6 +36,9 @@ class Release:
     def upgrade(self, values: str) -> None:
         self._helm("upgrade", "--reuse-values", f"--set={values}")
 
+    def roll_back(self) -> None:
+        self.kube.shell(f"helm rollback {self.name} --wait --timeout=10m")
+
     def uninstall(self) -> None:
         self.kube.shell(f"helm uninstall {self.name}")
         self.kube.shell(f"kubectl delete pods -l app.kubernetes.io/instance={self.name}")

@@ -127,7 +127,7 @@ def upgrade_grown_release(release: Release) -> None:
     new.wait_until_healthy(3)
     assert new.exec("kv_client get version") == "old"
     new.exec("kv_client put version new")
-    release.kube.shell(f"helm rollback {new.name} --wait")
+    new.roll_back()
     old.wait_until_healthy(3)
     assert old.exec("kvcluster upgrade status") == OLD_LEVEL
     assert old.exec("kv_client get version") == "new"
@@ -192,7 +192,7 @@ def scale_down(release: Release) -> None:
 
 def scale_up_and_roll_back(release: Release) -> None:
     scale_up(release)
-    release.kube.shell(f"helm rollback {release.name} --wait")
+    release.roll_back()
     release.wait_until_healthy(3)
 
 
