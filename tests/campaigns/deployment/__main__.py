@@ -11,7 +11,7 @@ CAMPAIGNS = {
     "compose": "the image, deploy/docker/compose.yaml and the chat's compose.yaml",
     "redis_image": "the image in place of Redis's: every step of the guide, and likely mistakes",
     "three_hosts": "the guide to three hosts with Compose and the proxy, and the death of a host",
-    "kubernetes": "the Helm chart on a single-node Kubernetes (needs conda and cgroup v1)",
+    "kubernetes": "the Helm chart on Kubernetes with four hosts (needs conda and cgroup v1)",
     "s3": "backups, archives and exports against an S3-compatible server",
     "soak": "one hour of BullMQ and Celery while nodes are killed, paused and partitioned",
     "monitoring": "the alerts and dashboard queries in a real Prometheus, with TLS and faults",

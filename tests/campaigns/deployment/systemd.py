@@ -61,7 +61,7 @@ class Host:
 
     def check_cluster(self) -> None:
         self.client("kvcluster status --wait 2m")
-        assert "hello" in self.client("kv_client get greeting")
+        assert "hello" in self.client("kv_client --timeout-ms 60000 get greeting")
 
 
 def boot(docker: Docker, name: str, artifacts: Path) -> Host:
