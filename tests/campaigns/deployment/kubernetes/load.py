@@ -5,11 +5,12 @@ import json
 import time
 from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from datetime import datetime
 from pathlib import Path
 from typing import Any
 
+from kvcluster import Timeout
 from tests.campaigns.deployment.artifacts import IMAGE
 from tests.campaigns.deployment.kubernetes.release import Release, eventually
 
@@ -139,13 +140,15 @@ class Load:
         acknowledged = self._numbers("acknowledged")
         last = max(acknowledged)
 
-        def all_ended() -> bool:
+        def all_ended(exceptions: int) -> bool:
             self._read_logs()
             missing = acknowledged - self._numbers("done") - self._numbers("dropped")
-            return max(self._numbers("done")) >= last and len(missing) <= self.max_lost_jobs
+            return max(self._numbers("done")) >= last and len(missing) <= exceptions
 
         try:
-            eventually(all_ended, "all jobs")
+            with suppress(Timeout):  # A job is not lost while Celery may still restore it.
+                eventually(lambda: all_ended(0), "all jobs")
+            assert all_ended(self.max_lost_jobs)
         finally:
             done = self._numbers("done")
             print(
