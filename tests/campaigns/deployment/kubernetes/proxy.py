@@ -17,8 +17,8 @@ def _all_ready(release: Release) -> bool:
 @contextmanager
 def unchanged(release: Release) -> Iterator[None]:
     """Checks that every proxy stays ready during the block, and that none restarts."""
+    eventually(lambda: _all_ready(release), "the end of replaced proxies")
     before = release.pods("proxy", _IDENTITY)
-    assert _all_ready(release)
     yield
     assert release.pods("proxy", _IDENTITY) == before
 
