@@ -61,6 +61,7 @@ void WriteOrder::on_reached_leader(BytesView request, Instant elected_at) {
   for (Write* const write : writes_in(request)) {
     write->reached_leader_at = world_.scheduler.now();
     write->leader_elected_at = elected_at;
+    if (!write->abandoned_at) write->delivered_in_time_at = write->reached_leader_at;
   }
 }
 
@@ -86,6 +87,8 @@ std::optional<std::string> WriteOrder::why_forbidden(const Write& write) const {
   Instant waits_from = noticed_at < seen_at ? noticed_at : write.stream->data_arrived_at();
   // The client was still waiting when the write left, so only an outage of that leader counts.
   if (had_left) waits_from = std::max(waits_from, write.leader_elected_at);
+  // A leader may return a write when it steps down. The outages before that attempt are over.
+  waits_from = std::max(waits_from, write.delivered_in_time_at);
   for (const Outages::Silence& silence : world_.outages.silences(node)) {
     if (silence.begin > hang_up) break;
     const Duration delay = silence.end - std::max(silence.begin, waits_from);

@@ -58,6 +58,7 @@ class WriteOrder {
     std::optional<Instant> forwarded_at{};  // the last time
     Instant reached_leader_at{};            // the last time
     Instant leader_elected_at{};
+    Instant delivered_in_time_at{};  // when it last reached a leader before the hang-up
   };
 
   [[nodiscard]] std::vector<Write*> writes_in(BytesView request);
