@@ -81,6 +81,9 @@ class Disk {
   [[nodiscard]] virtual Status rename(const std::string& from, const std::string& to) = 0;
   // Removes a file or an empty directory. Succeeds if `name` does not exist.
   [[nodiscard]] virtual Status remove(const std::string& name) = 0;
+  // Like remove(), for a large file that nothing reads. It takes longer, but delays the syncs of
+  // other files less.
+  [[nodiscard]] virtual Status remove_in_steps(const std::string& name) { return remove(name); }
   // Returns the sorted base names of the entries in `directory` ("" for the root).
   [[nodiscard]] virtual Result<std::vector<std::string>> list(const std::string& directory) = 0;
   // Makes creations, renames and removals in a directory durable.

@@ -156,6 +156,19 @@ class PosixDisk final : public Disk {
     return errno_error("cannot remove", name);
   }
 
+  // A sync waits while the file system frees blocks. If a step fails, closing frees the rest.
+  Status remove_in_steps(const std::string& name) override {
+    constexpr off_t kStepBytes = 4U << 20U;
+    const Descriptor file(::openat(root_.get(), name.c_str(), O_WRONLY | O_CLOEXEC | O_NOFOLLOW));
+    KV_TRY(remove(name));
+    struct stat info{};
+    if (::fstat(file.get(), &info) != 0 || info.st_nlink > 0) return {};
+    for (off_t size = info.st_size - kStepBytes; size > 0; size -= kStepBytes) {
+      if (::ftruncate(file.get(), size) != 0) break;
+    }
+    return {};
+  }
+
   Result<std::vector<std::string>> list(const std::string& directory) override {
     auto descriptor = open_directory(directory);
     if (!descriptor) return std::unexpected(std::move(descriptor).error());

@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <iterator>
 #include <utility>
 
 #include "storage/wal/wal_recovery.hpp"
@@ -25,15 +26,14 @@ Status SpareSegments::adopt(const std::string& name) {
   const auto size = (*file)->size();
   if (!size) return std::unexpected(size.error());
   const bool unfinished = name == kTempSegmentName || name == kPartialSpareName;
-  if (unfinished || *size != segment_bytes_ || full()) return disk_.remove(name);
-  add({name, !name.starts_with(kPreallocatedPrefix)});
+  if (unfinished || !is_reusable(*size) || full()) return disk_.remove(name);
+  add({name, !name.starts_with(kPreallocatedPrefix), *size});
   return {};
 }
 
 void SpareSegments::add_retired(std::string name, std::uint64_t bytes) {
-  if (bytes == segment_bytes_) return add({std::move(name), true});
   const std::scoped_lock lock(mutex_);
-  obsolete_.push_back({std::move(name), bytes});
+  (is_reusable(bytes) ? spares_ : obsolete_).push_back({std::move(name), true, bytes});
 }
 
 void SpareSegments::add(Spare spare) {
@@ -49,7 +49,7 @@ Status SpareSegments::preallocate(const std::function<bool()>& should_continue) 
     auto name = unused_name();
     if (!name) return std::unexpected(std::move(name).error());
     KV_TRY(disk_.rename(kPartialSpareName, *name));
-    add({std::move(*name), false});
+    add({std::move(*name), false, segment_bytes_});
     filled_ = 0;
     return {};
   };
@@ -85,18 +85,26 @@ Result<std::string> SpareSegments::unused_name() const {
   }
 }
 
-std::optional<SpareSegments::Spare> SpareSegments::take() {
+std::optional<SpareSegments::Spare> SpareSegments::take(std::uint64_t min_bytes) {
   const std::scoped_lock lock(mutex_);
-  if (spares_.empty()) return std::nullopt;
-  Spare spare = std::move(spares_.back());
-  spares_.pop_back();
+  const auto found =
+      std::ranges::find_if(spares_.rbegin(), spares_.rend(),
+                           [&](const Spare& spare) { return spare.bytes >= min_bytes; });
+  if (found == spares_.rend()) return std::nullopt;
+  Spare spare = std::move(*found);
+  spares_.erase(std::next(found).base());
   return spare;
+}
+
+bool SpareSegments::has(std::uint64_t min_bytes) const {
+  const std::scoped_lock lock(mutex_);
+  return std::ranges::any_of(spares_, [&](const Spare& spare) { return spare.bytes >= min_bytes; });
 }
 
 void SpareSegments::shrink() {
   const std::scoped_lock lock(mutex_);
   for (; spares_.size() > max_spares_; spares_.pop_back())
-    obsolete_.push_back({std::move(spares_.back().name), segment_bytes_});
+    obsolete_.push_back(std::move(spares_.back()));
 }
 
 bool SpareSegments::has_obsolete() const {
@@ -104,17 +112,17 @@ bool SpareSegments::has_obsolete() const {
   return !obsolete_.empty();
 }
 
-std::optional<SpareSegments::Obsolete> SpareSegments::take_obsolete() {
+std::optional<SpareSegments::Spare> SpareSegments::take_obsolete() {
   const std::scoped_lock lock(mutex_);
   if (obsolete_.empty()) return std::nullopt;
-  Obsolete file = std::move(obsolete_.back());
+  Spare file = std::move(obsolete_.back());
   obsolete_.pop_back();
   return file;
 }
 
 Status SpareSegments::remove_obsolete(std::uint64_t max_bytes) {
   while (const auto file = take_obsolete()) {
-    KV_TRY(disk_.remove(file->name));
+    KV_TRY(disk_.remove_in_steps(file->name));
     if (file->bytes >= max_bytes) break;
     max_bytes -= file->bytes;
   }
@@ -128,8 +136,9 @@ Status SpareSegments::remove_all() {
 
 std::uint64_t SpareSegments::file_bytes() const {
   const std::scoped_lock lock(mutex_);
-  std::uint64_t bytes = spares_.size() * segment_bytes_;
-  for (const Obsolete& file : obsolete_) bytes += file.bytes;
+  std::uint64_t bytes = 0;
+  for (const Spare& file : spares_) bytes += file.bytes;
+  for (const Spare& file : obsolete_) bytes += file.bytes;
   return bytes;
 }
 

@@ -1,5 +1,6 @@
-// A pool of full-size files for future WAL segments. They are recycled segments or files that were
-// preallocated while the log was idle.
+// A pool of files for future WAL segments. They are recycled segments or files that were
+// preallocated while the log was idle. A recycled segment may be shorter than the full size,
+// because the log moves on when a batch does not fit.
 //
 // Growing a segment makes the next sync wait for the file system's journal. All nodes have the same
 // log, so without spares they would all stall at the same entry.
@@ -29,6 +30,7 @@ class SpareSegments {
   struct Spare {
     std::string name;       // file name until it is renamed to a segment
     bool recycled = false;  // true if it contains stale records
+    std::uint64_t bytes = 0;
   };
 
   // An idle log keeps up to `max_spares` files of `segment_bytes` each. `disk` must outlive this
@@ -39,7 +41,8 @@ class SpareSegments {
   // Adds a file left by a previous process to the pool, or deletes it if it is unusable or not
   // needed.
   [[nodiscard]] Status adopt(const std::string& name);
-  // Adds a retired segment, even if the pool is full. It is obsolete unless it has the full size.
+  // Adds a retired segment, even if the pool is full. It is obsolete unless it has between half and
+  // all of the full size.
   void add_retired(std::string name, std::uint64_t bytes);
   // Creates and syncs one zero-filled spare unless the pool is full. Polls `should_continue` every
   // few milliseconds and returns success early if it is false. The next call resumes the work.
@@ -47,8 +50,9 @@ class SpareSegments {
   // Errors: any error from Disk. The partial file is deleted, and the log remains usable.
   [[nodiscard]] Status preallocate(const std::function<bool()>& should_continue = {});
 
-  // Removes a spare from the pool and returns it, or nullopt if the pool is empty.
-  [[nodiscard]] std::optional<Spare> take();
+  // Removes a spare of at least `min_bytes` from the pool and returns it, if there is one.
+  [[nodiscard]] std::optional<Spare> take(std::uint64_t min_bytes = 0);
+  [[nodiscard]] bool has(std::uint64_t min_bytes) const;
   // Makes the spares beyond `max_spares` obsolete.
   void shrink();
   [[nodiscard]] bool has_obsolete() const;
@@ -62,13 +66,11 @@ class SpareSegments {
   [[nodiscard]] bool full() const { return count() >= max_spares_; }
 
  private:
-  struct Obsolete {
-    std::string name;
-    std::uint64_t bytes = 0;
-  };
-
+  [[nodiscard]] bool is_reusable(std::uint64_t bytes) const {
+    return segment_bytes_ / 2 <= bytes && bytes <= segment_bytes_;
+  }
   void add(Spare spare);
-  [[nodiscard]] std::optional<Obsolete> take_obsolete();
+  [[nodiscard]] std::optional<Spare> take_obsolete();
   [[nodiscard]] Result<std::string> unused_name() const;
   [[nodiscard]] Status fill(const std::function<bool()>& should_continue);
 
@@ -77,8 +79,8 @@ class SpareSegments {
   std::size_t max_spares_;
   std::uint64_t filled_ = 0;  // bytes written to the partial file; used only by preallocate()
   mutable std::mutex mutex_;
-  std::vector<Spare> spares_;       // guarded by mutex_
-  std::vector<Obsolete> obsolete_;  // guarded by mutex_
+  std::vector<Spare> spares_;    // guarded by mutex_
+  std::vector<Spare> obsolete_;  // guarded by mutex_
 };
 
 }  // namespace kvcluster::storage

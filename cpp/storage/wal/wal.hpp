@@ -145,7 +145,6 @@ class Wal {
   [[nodiscard]] Status allocate(std::uint64_t bytes);
   [[nodiscard]] Status grow_to(std::uint64_t end);
   [[nodiscard]] Status rotate(std::uint64_t bytes, const SegmentHeader& header);
-  [[nodiscard]] bool fits_segment(std::uint64_t bytes) const;
   [[nodiscard]] Result<SpareSegments::Spare> prepare_segment(std::uint64_t bytes);
   [[nodiscard]] Status retire_oldest();
   [[nodiscard]] Status release_space();

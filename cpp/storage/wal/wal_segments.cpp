@@ -22,7 +22,7 @@ Status Wal::allocate(std::uint64_t bytes) {
     const std::uint64_t needed = end() + kOverheadBytes + bytes;
     if (needed <= allocated_) return {};
     // Switching to a spare segment is faster than growing a file.
-    const bool has_spare = spares_.count() > 0 && fits_segment(bytes);
+    const bool has_spare = spares_.has(kEmptySegmentBytes + bytes);
     if (needed <= options_.segment_bytes && !has_spare) return grow_to(needed);
   }
   return rotate(bytes, next_header(terms_.last(), hard_state_));
@@ -48,19 +48,12 @@ SegmentHeader Wal::next_header(raft::EntryId prev, const raft::HardState& hard_s
   return header;
 }
 
-// Whether a batch fits into an empty segment of the configured size.
-bool Wal::fits_segment(std::uint64_t bytes) const {
-  return kEmptySegmentBytes + bytes <= options_.segment_bytes;
-}
-
 // Returns a file that can hold `bytes` of records. It is not a segment until it is renamed.
 Result<SpareSegments::Spare> Wal::prepare_segment(std::uint64_t bytes) {
-  if (fits_segment(bytes)) {
-    if (auto spare = spares_.take()) return *std::move(spare);
-  }
+  const std::uint64_t needed = kEmptySegmentBytes + bytes;
+  if (auto spare = spares_.take(needed)) return *std::move(spare);
   auto file = disk_.open(kTempSegmentName, OpenMode::kCreateNew);
   if (!file) return std::unexpected(std::move(file).error());
-  const std::uint64_t needed = kEmptySegmentBytes + bytes;
   const std::uint64_t ahead = std::min(needed + options_.grow_bytes, options_.segment_bytes);
   KV_TRY((*file)->fill_zero(0, std::max(needed, ahead)));
   return SpareSegments::Spare{kTempSegmentName, false};

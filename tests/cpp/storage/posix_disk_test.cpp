@@ -44,6 +44,19 @@ TEST_F(PosixDiskTest, ShortReadAtEndOfFile) {
   EXPECT_EQ(file->read_at(9, out).value(), 0U);
 }
 
+TEST_F(PosixDiskTest, RemovalInStepsSparesHardLinks) {
+  constexpr std::uint64_t kBytes = 20U << 20U;
+  const auto file = disk->open("a", OpenMode::kCreateNew).value();
+  ASSERT_TRUE(file->write_at(kBytes - 1, "z"));
+  std::filesystem::create_hard_link(directory.file("a"), directory.file("b"));
+  ASSERT_TRUE(disk->remove_in_steps("a"));
+  EXPECT_EQ(file->size().value(), kBytes);
+  ASSERT_TRUE(disk->remove_in_steps("b"));
+  EXPECT_LT(file->size().value(), kBytes / 2);
+  EXPECT_THAT(disk->list("").value(), ElementsAre());
+  EXPECT_TRUE(disk->remove_in_steps("absent"));
+}
+
 TEST_F(PosixDiskTest, OwnerOnlyPermissions) {
   ASSERT_TRUE(disk->make_directory("d").has_value());
   ASSERT_TRUE(disk->open("d/a", OpenMode::kCreateNew).has_value());

@@ -204,6 +204,27 @@ TEST_F(WalSpace, CompactionLeavesAllDeletionsToTheCaller) {
   EXPECT_EQ(recovered_indices(), std::vector{i});
 }
 
+TEST_F(WalSpace, ReusesSegmentsThatEndShortOfTheirSize) {
+  options.segment_bytes = 32'768;
+  create_and_open();
+  std::uint64_t i = 0;
+  const auto fill = [&] {
+    while (wal->segment_count() < 3) write(batch({entry(1, ++i, Bytes(9000, 's'))}));
+  };
+  fill();
+  ASSERT_LT(disk.contents(segment_name(1)).size(), options.segment_bytes);
+  ASSERT_TRUE(wal->compact(Index(i)));
+  EXPECT_FALSE(wal->spares().has_obsolete());
+  open();
+  EXPECT_EQ(wal->spares().count(), 2U);
+  write(batch({entry(1, ++i, Bytes(31'000, 'l'))}));
+  EXPECT_EQ(wal->spares().count(), 2U) << "the batch fits into neither spare";
+  fill();
+  EXPECT_EQ(wal->spares().count(), 1U);
+  open();
+  EXPECT_EQ(recovered.entries.back().index, Index(i));
+}
+
 TEST_F(WalSpace, RotatesToSpareInsteadOfGrowing) {
   create_and_open();
   ASSERT_TRUE(wal->spares().preallocate().has_value());
