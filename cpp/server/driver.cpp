@@ -25,6 +25,7 @@
 #include "server/password_file.hpp"
 #include "server/process_usage.hpp"
 #include "server/watchdog.hpp"
+#include "storage/checkpoint/mapped_file.hpp"
 
 namespace kvcluster::server {
 
@@ -224,6 +225,13 @@ void Driver::announce() {
     log_->warn(fmt::format("no password is set, so every client {} can read and write all data",
                            is_local ? "on this machine" : "that reaches this port"),
                {{"event", "no_password"}});
+  }
+  if (const Status reports = storage::check_residency_reports(); !reports) {
+    log_->warn(reports.error().context +
+                   ", so a key that is not in memory delays all clients while it is read. Allow "
+                   "this system call (systemd: SystemCallFilter=mincore), or give the node enough "
+                   "memory for its data",
+               {{"event", "cold_reads_block"}});
   }
   // This is not an error, because version 0.4.0 started with such a setting.
   if (const Status classes = kv::check_new_event_classes(options_.notify_keyspace_events); !classes)

@@ -89,6 +89,13 @@ int run_write(const Operation& operation) {
   return rc == EIO && errno == 0 ? ENOSPC : rc;
 }
 
+// Returns an empty key if the cursor finds no record.
+BytesView key_after_move(MDB_cursor* cursor, MDB_cursor_op operation, BytesView key = {}) {
+  MDB_val found = to_val(key);
+  MDB_val value{};
+  return ::mdb_cursor_get(cursor, &found, &value, operation) == 0 ? to_view(found) : BytesView();
+}
+
 class LmdbWriter final : public TreeWriter {
  public:
   LmdbWriter(MDB_txn* transaction, const Databases& databases, const MappedFile& file,
@@ -125,10 +132,24 @@ class LmdbWriter final : public TreeWriter {
   void limit_memory(std::uint64_t bytes) override { max_dirty_bytes_ = bytes; }
   Status put(std::uint8_t space, BytesView key, BytesView value, bool append) override {
     KV_TRY(spill_if_needed(value.size()));
-    if (!append) KV_TRY(subtract_old_record(space, key));
+    MDB_cursor* const cursor = cursors_[database_index(space)];
+    // LMDB searches again from the cursor's new page, and a corrupt key there can mislead it. An
+    // overwrite is therefore rehearsed, and an insertion must end up before its successor.
+    successor_.clear();
+    if (!append) {
+      const auto search = subtract_old_record(space, key);
+      KV_TRY(search);
+      if (!search->at_or_after) {
+        append = true;  // a split would leave a page partly empty that no later key fills
+      } else if (!search->is_match) {
+        successor_ = search->at_or_after->key;
+      } else if (key_after_move(cursor, MDB_SET_KEY, key).data() !=
+                 search->at_or_after->key.data()) {
+        return check(MDB_CORRUPTED);
+      }
+    }
     MDB_val key_val = to_val(key);
     MDB_val stored{value.size() + kRecordChecksumBytes, nullptr};
-    MDB_cursor* const cursor = cursors_[database_index(space)];
     const unsigned int flags = append ? MDB_RESERVE | MDB_APPEND : MDB_RESERVE;
     KV_TRY(check(run_write([&] { return ::mdb_cursor_put(cursor, &key_val, &stored, flags); })));
     const std::uint32_t checksum = record_checksum(space, key, value);
@@ -136,13 +157,14 @@ class LmdbWriter final : public TreeWriter {
     value.copy(out, value.size());
     std::memcpy(out + value.size(), &checksum, sizeof(checksum));
     add_to_sums(space, checksum);
-    return {};
+    if (successor_.empty() || key_after_move(cursor, MDB_NEXT) == successor_) return {};
+    return check(MDB_CORRUPTED);
   }
   Status erase(std::uint8_t space, BytesView key) override {
     KV_TRY(spill_if_needed(0));
-    const auto exists = subtract_old_record(space, key);
-    KV_TRY(exists);
-    if (!*exists) return {};
+    const auto search = subtract_old_record(space, key);
+    KV_TRY(search);
+    if (!search->is_match) return {};
     return check(run_write([&] { return ::mdb_cursor_del(cursors_[database_index(space)], 0); }));
   }
   Status clear() override {
@@ -168,9 +190,9 @@ class LmdbWriter final : public TreeWriter {
   }
 
  private:
-  // Returns true if `key` exists. Its checksum is then subtracted, and the cursor is at its record.
+  // Searches for `key`. If it exists, its checksum is subtracted, and the cursor is at its record.
   // The search is verified, because a misplaced write would hide a corrupt key from later reads.
-  [[nodiscard]] Result<bool> subtract_old_record(std::uint8_t space, BytesView key) {
+  [[nodiscard]] Result<TreeSearch> subtract_old_record(std::uint8_t space, BytesView key) {
     const TreeSearch search = search_tree(cursors_[database_index(space)], key);
     const auto is_intact = [&](const std::optional<TreeRecord>& record) {
       if (record && record->stored.size() >= kLargeRecordBytes) file_.read_ahead(record->stored);
@@ -182,9 +204,9 @@ class LmdbWriter final : public TreeWriter {
     }
     if (const auto& nearest = search.before ? search.before : search.at_or_after)
       portion_.add_change_near(nearest->key.data(), page_bytes_);
-    if (!search.is_match || !search.at_or_after) return false;
-    add_to_sums(space, -std::uint64_t{stored_checksum(search.at_or_after->stored)});
-    return true;
+    if (search.is_match && search.at_or_after)
+      add_to_sums(space, -std::uint64_t{stored_checksum(search.at_or_after->stored)});
+    return search;
   }
   // Must precede each change. Keys arrive in order, so a spilled page is rarely modified again, and
   // an estimate that is too high costs little.
@@ -215,6 +237,7 @@ class LmdbWriter final : public TreeWriter {
   // Keys arrive in order, so a cursor is often on the right page already. LMDB closes the cursors
   // with the transaction.
   std::array<MDB_cursor*, kDatabaseNames.size()> cursors_{};
+  Bytes successor_;  // a buffer for put()
   std::uint64_t checksum_sum_ = 0;
   std::uint64_t flushable_sum_ = 0;  // the part of checksum_sum_ that clear() removes
   std::uint64_t page_bytes_ = 0;
@@ -256,6 +279,7 @@ class LmdbTree final : public Tree {
   }
 
   bool shrink_deleted(std::uint64_t bytes) override {
+    file_.reset();  // its threads must not touch the pages that are truncated
     int file = -1;
     struct stat info{};
     return ::mdb_env_get_fd(handle_.get(), &file) == 0 && ::fstat(file, &info) == 0 &&

@@ -8,9 +8,11 @@
 
 #include <algorithm>
 #include <array>
+#include <cerrno>
 #include <system_error>
-#include <tuple>
 #include <utility>
+
+#include "storage/posix_disk.hpp"
 
 namespace kvcluster::storage {
 namespace {
@@ -26,8 +28,10 @@ MappedFile::~MappedFile() {
     const std::scoped_lock lock(mutex_);
     stopping_ = true;
   }
-  changed_.notify_one();
-  if (thread_.joinable()) thread_.join();
+  has_requested_.notify_one();
+  has_started_.notify_one();
+  if (starter_.joinable()) starter_.join();
+  if (finisher_.joinable()) finisher_.join();
 }
 
 std::uint64_t MappedFile::file_bytes() const {
@@ -59,41 +63,74 @@ void MappedFile::read_ahead(BytesView range) const {
   }
 }
 
+void MappedFile::load(BytesView range) const {
+  const auto unit = static_cast<std::size_t>(::getpagesize());
+  const volatile char* const map = map_.data();
+  const std::size_t end = offset_of(range) + range.size();
+  for (std::size_t pos = offset_of(range) / unit * unit; pos < end && !stopping_; pos += unit) {
+    [[maybe_unused]] const char byte = map[pos];
+  }
+}
+
 void MappedFile::request(std::span<const BytesView> ranges) {
   std::unique_lock lock(mutex_);
   for (const BytesView range : ranges) {
-    if (queue_.size() < kMaxQueuedRanges) queue_.try_emplace(range.data() + range.size(), range);
+    if (requested_.size() < kMaxQueuedRanges) requested_.try_emplace(range.end(), range);
   }
   try {
-    if (!thread_.joinable()) thread_ = std::thread(&MappedFile::run, this);
+    if (!finisher_.joinable()) finisher_ = std::thread(&MappedFile::finish_reads, this);
+    if (!starter_.joinable()) starter_ = std::thread(&MappedFile::start_reads, this);
   } catch (const std::system_error&) {  // the process has reached its limit of threads
-    for (const auto& [end, range] : std::exchange(queue_, {})) read_ahead(range);
+    for (const auto& [end, range] : std::exchange(requested_, {})) read_ahead(range);
   }
   lock.unlock();
-  changed_.notify_one();
+  has_requested_.notify_one();
 }
 
-void MappedFile::wait_for(BytesView range) const {
-  char last = 0;
-  std::ignore =
-      ::pread(descriptor_, &last, 1, static_cast<off_t>(offset_of(range) + range.size() - 1));
-}
-
-void MappedFile::run() {
+void MappedFile::start_reads() {
   static_cast<void>(::pthread_setname_np(::pthread_self(), "page-requests"));
   std::unique_lock lock(mutex_);
   for (;;) {
-    changed_.wait(lock, [this] { return stopping_ || !queue_.empty(); });
+    has_requested_.wait(lock, [this] { return stopping_ || !requested_.empty(); });
     if (stopping_) return;
-    const auto batch = std::exchange(queue_, {});
+    Queue batch = std::exchange(requested_, {});
     // The rest of a large value goes into the next batch, so that it does not delay other keys.
-    for (const auto& [end, range] : batch) {
-      if (range.size() > kAdviceBytes) queue_.emplace(end, range.substr(kAdviceBytes));
+    for (auto& [end, range] : batch) {
+      if (range.size() > kAdviceBytes) requested_.emplace(end, range.substr(kAdviceBytes));
+      range = range.substr(0, kAdviceBytes);
     }
     lock.unlock();
-    for (const auto& [end, range] : batch) read_ahead(range.substr(0, kAdviceBytes));
+    for (const auto& [end, range] : batch) read_ahead(range);
+    lock.lock();
+    for (const auto& [end, range] : batch) {
+      if (started_.size() < kMaxQueuedRanges) started_.try_emplace(range.end(), range);
+    }
+    has_started_.notify_one();
+  }
+}
+
+void MappedFile::finish_reads() {
+  static_cast<void>(::pthread_setname_np(::pthread_self(), "page-loads"));
+  std::unique_lock lock(mutex_);
+  for (;;) {
+    has_started_.wait(lock, [this] { return stopping_ || !started_.empty(); });
+    if (stopping_) return;
+    const Queue batch = std::exchange(started_, {});
+    lock.unlock();
+    for (const auto& [end, range] : batch) load(range);
     lock.lock();
   }
+}
+
+Status check_residency_reports() {
+  void* const untouched = ::mmap(nullptr, 1, PROT_READ, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+  if (untouched == MAP_FAILED) return std::unexpected(system_error("mmap failed", errno));
+  unsigned char flags = 1;
+  const int error = ::mincore(untouched, 1, &flags) == 0 ? 0 : errno;
+  ::munmap(untouched, 1);
+  if (error != 0) return std::unexpected(system_error("mincore failed", error));
+  if ((flags & 1U) != 0) return fail(ErrorCode::kIo, "mincore reports every page as resident");
+  return {};
 }
 
 }  // namespace kvcluster::storage

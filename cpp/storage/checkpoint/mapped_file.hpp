@@ -3,6 +3,7 @@
 // Thread-safety: all methods may be called concurrently.
 #pragma once
 
+#include <atomic>
 #include <bit>
 #include <condition_variable>
 #include <cstddef>
@@ -13,6 +14,7 @@
 #include <thread>
 
 #include "base/bytes.hpp"
+#include "base/result.hpp"
 
 namespace kvcluster::storage {
 
@@ -38,24 +40,37 @@ class MappedFile {
   // Starts reading `range`, if it is in the map. The call does not wait for the data, but it may
   // wait for free memory and for a slot in the device's queue.
   void read_ahead(BytesView range) const;
-  // Leaves read_ahead() to a thread, and so never waits. Drops the ranges if the queue is full.
+  // Returns when `range` is in memory. Some file systems, such as ZFS, read ahead only into a cache
+  // of their own, so that nothing but an access to the map brings a page in.
+  void load(BytesView range) const;
+  // Leaves read_ahead() and load() to two threads, and so never waits. The first thread starts the
+  // reads of new requests while the second waits for the disk. Drops the ranges if a queue is full.
   void request(std::span<const BytesView> ranges);
-  // Returns when the last page of `range` has been read.
-  void wait_for(BytesView range) const;
 
  private:
-  void run();
+  // Ranges by their end, which identifies a repeated request even after a part has been read.
+  using Queue = std::map<const char*, BytesView>;
+
+  void start_reads();
+  void finish_reads();
 
   int descriptor_;
   BytesView map_;
   std::size_t page_bytes_;
 
-  std::mutex mutex_;  // guards the members below
-  std::condition_variable changed_;
-  // Ranges by their end, which identifies a repeated request even after a part has been read.
-  std::map<const char*, BytesView> queue_;
-  bool stopping_ = false;
-  std::thread thread_;  // started by the first request
+  std::atomic<bool> stopping_ = false;  // set while `mutex_` is held
+  std::mutex mutex_;                    // guards the members below
+  Queue requested_;
+  Queue started_;
+  std::condition_variable has_requested_;
+  std::condition_variable has_started_;
+  // The first request starts these threads.
+  std::thread starter_;
+  std::thread finisher_;
 };
+
+// Checks that the kernel tells which pages are in memory. Otherwise MappedFile reports all pages as
+// resident. Errors: kIo.
+[[nodiscard]] Status check_residency_reports();
 
 }  // namespace kvcluster::storage

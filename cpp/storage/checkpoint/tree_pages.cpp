@@ -64,7 +64,7 @@ void TreePages::read_ahead_keys(std::span<const BytesView> keys) {
     is_cold_ = true;
     const std::vector<BytesView> ranges = take_missing();
     for (const BytesView range : ranges) file_.read_ahead(range);
-    for (const BytesView range : ranges) file_.wait_for(range);
+    for (const BytesView range : ranges) file_.load(range);
   }
 }
 

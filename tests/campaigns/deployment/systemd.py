@@ -131,6 +131,12 @@ def crashed_node_restarts(host: Host) -> None:
     wait_until(lambda: host.unit("MainPID") not in {pid, "0"}, what="restart", timeout=60)
 
 
+def unit_allows_cold_reads(host: Host) -> None:
+    log = host("journalctl --sync; journalctl --identifier=kvstore")
+    assert "listening on" in log
+    assert "mincore" not in log
+
+
 def invalid_setting_fails_without_retry(host: Host) -> None:
     host("echo 'misspelled = 1' >>/etc/kvcluster/node.toml; ! systemctl restart kvstore")
     assert host.unit("ActiveState") == "failed"
@@ -213,6 +219,7 @@ CHECKS = (
     node_is_sandboxed,
     reload_checks_and_applies_password,
     crashed_node_restarts,
+    unit_allows_cold_reads,
     invalid_setting_fails_without_retry,
     backup_unit_writes_backup,
     archive_unit_survives_a_crash,

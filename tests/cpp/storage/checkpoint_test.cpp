@@ -41,6 +41,28 @@ TEST_P(CheckpointStoreTest, ReopenDropsUncheckpointedWrites) {
   EXPECT_THAT(contents_of(*table), ElementsAre(Pair("a", "1")));
 }
 
+TEST_F(CheckpointFilesTest, KeysInOrderFillTheirPages) {
+  constexpr std::size_t kKeysPerCheckpoint = 300;
+  const Bytes value(kPageBytes * 3 / 10, 'v');  // three to a page
+  Contents expected;
+  for (std::uint64_t index = 1; index <= 3; ++index) {
+    for (std::size_t i = 0; i < kKeysPerCheckpoint; ++i) {
+      const Bytes key = std::to_string(index * 1000 + i);
+      put(key, expected[key] = value);
+    }
+    checkpoint(meta_at(index));
+  }
+  EXPECT_LT(table->usage().used_bytes / kPageBytes, expected.size() / 3 + 10);
+  // These keys are before, at and after the last key, which the same checkpoint deletes.
+  for (const char* key : {"0", "2000", "2000+", "3298", "3298+", "4"})
+    put(key, expected[key] = "x");
+  erase("3299");
+  expected.erase("3299");
+  checkpoint(meta_at(4));
+  open();
+  EXPECT_EQ(contents_of(*table), expected);
+}
+
 // LMDB maps the lock file. On a full disk, the first write to a hole would raise SIGBUS.
 TEST_F(CheckpointFilesTest, LockFileIsNotSparse) {
   struct stat lock{};

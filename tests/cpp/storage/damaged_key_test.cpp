@@ -77,17 +77,40 @@ TEST_F(DamagedKeyTest, KeyOfVerifiedLargeRecordHidesNoRecord) {
 
 TEST_F(DamagedKeyTest, LaterWriteHidesNoRecord) {
   fill(kPageBytes / 8);
-  for_each_damaged_key([&] {
-    auto transaction = WriteTransaction::begin(*store->environment()).value();
-    for (int i = 0; i < kKeys; i += 2) {
-      const Status written = transaction.put(kv::Space::kData, key_of(i), value);
-      if (written) continue;
-      EXPECT_EQ(written.error().code, ErrorCode::kCorruption);
-      return;
-    }
-    ASSERT_TRUE(transaction.commit());
-    expect_no_hidden_key_in_new_view();
-  });
+  for (int first = 0; first < 6; ++first) {
+    const int step = 2 + first / 2 * 3;
+    for_each_damaged_key([&] {
+      auto transaction = WriteTransaction::begin(*store->environment()).value();
+      for (int i = first; i < kKeys; i += step) {
+        const Status written = transaction.put(kv::Space::kData, key_of(i), value);
+        if (written) continue;
+        EXPECT_EQ(written.error().code, ErrorCode::kCorruption);
+        return;
+      }
+      ASSERT_TRUE(transaction.commit());
+      expect_no_hidden_key_in_new_view();
+    });
+  }
+}
+
+TEST_F(DamagedKeyTest, LaterInsertionHidesNoRecord) {
+  fill(kPageBytes / 8);
+  for (int i = 0; i < kKeys; ++i) {
+    const Bytes inserted = key_of(i) + "+";
+    for_each_damaged_key([&] {
+      auto transaction = WriteTransaction::begin(*store->environment()).value();
+      const Status written = transaction.put(kv::Space::kData, inserted, "small");
+      if (!written) {
+        EXPECT_EQ(written.error().code, ErrorCode::kCorruption);
+        return;
+      }
+      ASSERT_TRUE(transaction.commit());
+      const auto after = LayeredTable::open(store->environment()).value();
+      expect_read(true, [&] { return after->get(kv::Space::kData, inserted).has_value(); });
+      for (int old = 0; old < kKeys; ++old)
+        expect_read(true, [&] { return after->get(kv::Space::kData, key_of(old)).has_value(); });
+    });
+  }
 }
 
 TEST_F(DamagedKeyTest, DatabaseNameHidesNoRecord) {
