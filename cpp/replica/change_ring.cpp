@@ -79,6 +79,7 @@ void ChangeRing::changed(const kv::Change& change) {
   });
   chunk.last = current_revision;
   bytes_ += row_bytes;
+  added_bytes_ += row_bytes;
   if (bytes_ > max_bytes_) evict(current_revision);
 }
 
@@ -97,7 +98,7 @@ void ChangeRing::restored(Index index) {
 }
 
 kv::WatchHistory ChangeRing::save() {
-  kv::WatchHistory saved{.oldest = oldest_, .last = last_, .rows = {}};
+  kv::WatchHistory saved{.oldest = oldest_, .last = last_, .rows = {}, .added_bytes = added_bytes_};
   for (Chunk& chunk : chunks_) {
     if (&chunk == &chunks_.back()) {
       saved.rows.push_back(Slice::copy_of(*chunk.data));

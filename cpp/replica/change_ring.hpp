@@ -82,6 +82,7 @@ class ChangeRing final : public kv::ChangeObserver {
   std::deque<Chunk> chunks_;
   std::uint64_t next_chunk_ = 1;
   std::size_t bytes_ = 0;
+  std::uint64_t added_bytes_ = 0;  // since construction
   Index last_;
   Index oldest_{1};
   std::shared_ptr<Bytes> spare_;  // an evicted buffer, kept for reuse

@@ -11,6 +11,10 @@ namespace {
 constexpr std::size_t kReplyShare = 32;
 // Short entries can be slow to apply. A checkpoint after this much work (about 5 s) bounds replay.
 constexpr std::uint64_t kWorkPerCheckpoint = std::uint64_t{4} << 30U;
+// An idle node frees its memtable and shortens the next replay if that saves about half a second.
+// Smaller checkpoints would write a page for almost every change.
+constexpr node::CheckpointPolicy::Thresholds kIdleTrigger{
+    .log_bytes = 64U << 20U, .memtable_bytes = 32U << 20U, .apply_work = kWorkPerCheckpoint / 8};
 constexpr auto kLogIdleAfter = std::chrono::milliseconds(500);
 
 // A checkpoint starts at a third of each limit, and writes use the second third while it runs. The
@@ -23,6 +27,7 @@ node::CheckpointPolicy::Options checkpoint_thresholds(const settings::NodeOption
   node::CheckpointPolicy::Options policy{
       .self = options.id,
       .trigger = {.log_bytes = log, .memtable_bytes = memtable, .apply_work = kWorkPerCheckpoint},
+      .idle_trigger = kIdleTrigger,
       .throttle = {.log_bytes = 2 * log, .memtable_bytes = 2 * memtable},
       .limit = {.log_bytes = 3 * log, .memtable_bytes = 3 * memtable}};
   if (options.wal_checkpoint_bytes != 0) policy.trigger.log_bytes = options.wal_checkpoint_bytes;

@@ -113,8 +113,8 @@ void persistence_section(const Parts& parts, const NodeStatus& status, std::stri
       storage.syncs == 0 ? 0 : storage.sync_time.count() / static_cast<std::int64_t>(storage.syncs);
   const node::SaveStatus saves = parts.view.activity().saves;
   const bool has_dump = !parts.view.options().dump_file.empty();
-  const Index saved =
-      std::min(has_dump ? saves.dumped_index : storage.checkpoint_index, status.core.applied);
+  const Index dumped = std::max(saves.dumped_index, saves.unchanged_index);
+  const Index saved = std::min(has_dump ? dumped : storage.checkpoint_index, status.core.applied);
   add_field(out, "rdb_changes_since_last_save", status.core.applied.value() - saved.value());
   add_field(out, "rdb_bgsave_in_progress", saves.running_since || saves.pending > 0 ? 1 : 0);
   add_field(out, "rdb_last_save_time", saves.completed_at / 1000);

@@ -23,6 +23,7 @@ class CheckpointPolicy {
     NodeId self;
     // A checkpoint is due when the changes since the start of the last one reach `trigger`.
     Thresholds trigger{};
+    Thresholds idle_trigger{};  // replaces `trigger` while the node is idle
     // A checkpoint keeps its log and memtable until it finishes, so these two count them as well.
     Thresholds throttle{};  // a leader admits no writes
     Thresholds limit{};     // apply waits, and therefore reads wait too
@@ -43,6 +44,9 @@ class CheckpointPolicy {
                    std::uint64_t replayed_bytes, Index replay_end);
 
   [[nodiscard]] bool due(const Load& load, const raft::Configuration& configuration) const;
+  [[nodiscard]] bool reaches_idle_trigger(const Load& load) const {
+    return reaches(load, options_.idle_trigger, 100);
+  }
   // Returns true if new writes must wait, which implies that a checkpoint is due or in progress. At
   // least one entry is admitted per checkpoint, so that an entry above the thresholds can proceed.
   [[nodiscard]] bool throttles(const Load& load) const;

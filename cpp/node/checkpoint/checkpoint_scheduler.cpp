@@ -12,7 +12,7 @@
 namespace kvcluster::node {
 namespace {
 
-// An idle node checkpoints and compacts after this long.
+// A node counts as idle for checkpoints and compactions after this long without a write.
 constexpr auto kIdleCheckpointAfter = std::chrono::seconds(5);
 // A leader transfers leadership after writes have waited this long for one job.
 constexpr auto kMaxWriteStall = std::chrono::seconds(10);
@@ -104,7 +104,8 @@ Status CheckpointScheduler::maintain(Instant now) {
   const bool log_is_idle = !has_synced && node_.log.idle();
   KV_TRY(disposal_.remove_segments(node_.store.wal().spares(), log_is_idle));
   if (compaction_.in_progress()) return {};
-  checkpointing_.request_if_idle_or_full(now, idle_time(now) >= kIdleCheckpointAfter);
+  checkpointing_.request_if_due(now, idle_time(now) >= kIdleCheckpointAfter,
+                                compaction_.min_file_bytes());
   return compaction_due(now) ? compaction_.begin(now) : Status();
 }
 

@@ -14,8 +14,8 @@ namespace {
 
 // The minimum time between two checkpoints that try to free space on a full disk.
 constexpr auto kReclaimInterval = std::chrono::seconds(1);
-// An idle node checkpoints only if at least this much would be written.
-constexpr std::uint64_t kMinIdleCheckpointBytes = 64U << 10U;
+// Changes that reach no threshold wait this long, which bounds the log of a quiet node.
+constexpr auto kMaxCheckpointAge = std::chrono::hours(6);
 
 }  // namespace
 
@@ -26,6 +26,12 @@ Checkpointing::Checkpointing(const JobContext& node, CheckpointCounters& counter
       policy_(options, node.state.applied(), node.log.counters().logged_bytes, log_bytes,
               node.replica.core().last_index()) {
   counters_.checkpoint_index = node.state.applied();
+  record_start();
+}
+
+void Checkpointing::record_start() {
+  started_at_ = node_.ports.machine.now();
+  data_bytes_at_start_ = node_.state.keyspace().sizes().total();
 }
 
 Checkpointing::Load Checkpointing::load() const {
@@ -51,10 +57,18 @@ void Checkpointing::request() {
   if (!policy_.in_progress()) policy_.request();
 }
 
-void Checkpointing::request_if_idle_or_full(Instant now, bool is_idle) {
+// A deletion is a small change, however much it frees. Only a checkpoint lets the file shrink.
+bool Checkpointing::would_free_space(std::uint64_t min_file_bytes) const {
   const storage::LayeredTable& table = node_.store.table();
-  const bool flush_due = is_idle && (table.hides_base(kv::Space::kData) ||
-                                     table.next_checkpoint_bytes() >= kMinIdleCheckpointBytes);
+  const bool has_shrunk = node_.state.keyspace().sizes().total() < data_bytes_at_start_ / 4 * 3;
+  return table.hides_base(kv::Space::kData) ||
+         (has_shrunk && table.usage().file_bytes >= min_file_bytes);
+}
+
+void Checkpointing::request_if_due(Instant now, bool is_idle, std::uint64_t min_file_bytes) {
+  const bool flush_due =
+      now - started_at_ >= kMaxCheckpointAge ||
+      (is_idle && (policy_.reaches_idle_trigger(load()) || would_free_space(min_file_bytes)));
   const bool reclaim_due = node_.quota.disk_full() && now >= next_reclaim_;
   if (node_.state.applied() > policy_.newest() && (flush_due || reclaim_due)) {
     policy_.request();
@@ -73,6 +87,7 @@ Status Checkpointing::begin(const Load& load) {
        {"index", meta->applied.index},
        {"bytes", node_.store.table().memory_bytes()}});
   policy_.on_started(load);
+  record_start();
   waiting_job_ = node_.store.begin_checkpoint(std::move(*meta));
   if (!node_.quota.disk_low()) waiting_job_->changes = node_.changes.save();
   return submit_if_log_durable();
@@ -107,6 +122,7 @@ Status Checkpointing::on_written(Instant now, const CheckpointWritten& written) 
 void Checkpointing::on_snapshot_installed(Index index) {
   policy_.on_snapshot_installed(index, node_.replica.core().leader(),
                                 node_.log.counters().logged_bytes);
+  record_start();
   counters_.checkpoint_index = index;
 }
 

@@ -2,7 +2,7 @@
 // the WAL is durable through the checkpoint's index. The replica may then release those entries.
 //
 // CheckpointPolicy decides from the amount of changes when a checkpoint is due. This class also
-// requests one when the node is idle or short of disk space.
+// requests one when the newest is old, or when it would free disk space.
 #pragma once
 
 #include <cstdint>
@@ -29,7 +29,8 @@ class Checkpointing {
   void request();
   // Like request(), but a checkpoint in progress is followed by another.
   void request_next() { policy_.request(); }
-  void request_if_idle_or_full(Instant now, bool is_idle);
+  // Call it periodically. A file below `min_file_bytes` is not worth shrinking.
+  void request_if_due(Instant now, bool is_idle, std::uint64_t min_file_bytes);
 
   [[nodiscard]] Status begin(const Load& load);
   [[nodiscard]] Status submit_if_log_durable();
@@ -40,11 +41,17 @@ class Checkpointing {
   void on_snapshot_installed(Index index);
 
  private:
+  void record_start();
+  [[nodiscard]] bool would_free_space(std::uint64_t min_file_bytes) const;
+
   JobContext node_;
   CheckpointCounters& counters_;
   CheckpointPolicy policy_;
   // The checkpoint in progress, until the WAL is durable through its index.
   std::optional<storage::CheckpointJob> waiting_job_;
+  // These two describe the last checkpoint or snapshot, or else the start of the node.
+  Instant started_at_{};
+  std::uint64_t data_bytes_at_start_ = 0;
   bool was_throttled_ = false;
   Instant next_reclaim_{};  // earliest time of the next request because of a full disk
 };

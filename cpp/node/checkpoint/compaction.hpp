@@ -47,6 +47,7 @@ class Compaction {
   [[nodiscard]] Status on_compacted(Instant now, FileCompacted compacted);
   [[nodiscard]] bool in_progress() const { return progress_.has_value(); }
   [[nodiscard]] const std::optional<JobProgress>& progress() const { return progress_; }
+  [[nodiscard]] std::uint64_t min_file_bytes() const { return min_file_bytes_; }
   // Whether the disk will need a long compaction if the file grows a little more.
   [[nodiscard]] bool growth_would_stall_writes() const;
 

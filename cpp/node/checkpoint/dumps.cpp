@@ -26,9 +26,12 @@ Dumps::Dumps(const JobContext& node, Exports& exports)
 void Dumps::request_if_due(Instant now, Duration interval) {
   const SaveStatus& status = saves_.status();
   const bool has_failed = !status.dump_error.empty();
+  if (status.pending > 0) return;
+  // An idle worker's polls are log entries too, but they change nothing.
+  if (node_.store.table().version() == dumped_version_ && !has_failed)
+    return saves_.on_dump_current(node_.state.applied());
   const Duration pause = has_failed ? std::min(interval, kDumpRetryDelay) : interval;
-  if (interval == Duration::zero() || now - last_attempt_ < pause || status.pending > 0) return;
-  if (node_.state.applied() > status.dumped_index || has_failed)
+  if (interval != Duration::zero() && now - last_attempt_ >= pause)
     saves_.request(node_.state.applied(), std::nullopt);
 }
 
@@ -68,6 +71,7 @@ void Dumps::begin_if_requested() {
   if (running_ || saves_.status().pending == 0) return;
   running_ = exports_.begin(ExportTarget::kDumpFile);
   running_index_ = node_.state.applied();
+  dumped_version_ = node_.store.table().version();
   started_at_ = node_.ports.machine.now();
   saves_.on_started(started_at_);
 }

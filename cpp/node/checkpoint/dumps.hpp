@@ -19,7 +19,7 @@ class Dumps {
   void begin_if_requested();
   // Completes the requests of a dump that has ended. Call it after Exports::process().
   void finish_if_done();
-  // Requests a dump if `interval` has passed and entries were applied since the last dump. An
+  // Requests a dump if `interval` has passed and the data has changed since the last dump. An
   // interval of zero never passes.
   void request_if_due(Instant now, Duration interval);
   // Disconnects the clients, and dumps the whole log. Call it until it returns true or an error.
@@ -34,7 +34,8 @@ class Dumps {
   Instant last_attempt_;  // initially the time of startup
   Saves saves_;
   std::shared_ptr<Export> running_;
-  Index running_index_;  // the running dump includes at least this entry
+  Index running_index_;                          // the running dump includes at least this entry
+  std::optional<std::uint64_t> dumped_version_;  // of the table when the last dump began
   Instant started_at_;
   std::optional<Index> final_index_;  // no later entry is acknowledged
   bool final_dump_requested_ = false;

@@ -1,6 +1,7 @@
 // Preallocates spare WAL segments (storage/wal/spare_segments.hpp), one at a time. Preallocation
 // competes with the WAL for the disk, so it runs only while the log is idle. It starts only after
-// sustained writes, so that a node with little traffic uses little disk space.
+// sustained writes, and ends when the pool is full, so that a node with little traffic uses little
+// disk space and writes few zeros.
 #pragma once
 
 #include <cstdint>
@@ -24,7 +25,8 @@ class Preallocation {
     const bool idle = idle_time >= idle_after_ && node_.log.idle();
     had_load_ |= logged - logged_when_idle_ >= segment_bytes_ / kLoadDivisor;
     if (idle) logged_when_idle_ = logged;
-    if (!idle || !had_load_ || in_progress_ || node_.store.wal().spares().full()) return {};
+    if (idle && node_.store.wal().spares().full()) had_load_ = false;
+    if (!idle || !had_load_ || in_progress_) return {};
     if (node_.quota.disk_low() || node_.quota.headroom_bytes() < kSpaceDivisor * segment_bytes_)
       return {};
     in_progress_ = true;
@@ -50,7 +52,7 @@ class Preallocation {
   std::uint64_t segment_bytes_;
   Duration idle_after_;
   std::uint64_t logged_when_idle_;  // bytes logged when the log was last idle
-  bool had_load_ = false;           // there have been sustained writes since startup
+  bool had_load_ = false;           // there have been sustained writes since the pool was last full
   bool in_progress_ = false;        // stays true after a failure, to prevent retries
 };
 

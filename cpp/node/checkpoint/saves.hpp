@@ -25,6 +25,7 @@ struct SaveStatus {
 
   // These describe the dumps since startup.
   Index dumped_index{};
+  Index unchanged_index{};  // the entries after the last dump change no data up to this index
   std::uint64_t dumps = 0;
   std::string dump_error{};  // empty unless the last dump failed
 };
@@ -48,6 +49,7 @@ class Saves {
   // These two complete the requests up to `index`.
   void on_dumped(Index index, WallMillis now, Duration elapsed);
   void on_dump_failed(Index index, const std::string& reason);
+  void on_dump_current(Index applied) { status_.unchanged_index = applied; }
 
   [[nodiscard]] const SaveStatus& status() const { return status_; }
 

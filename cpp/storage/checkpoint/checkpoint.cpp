@@ -10,7 +10,6 @@
 #include "base/codec.hpp"
 #include "base/mutant.hpp"
 #include "storage/checkpoint/current.hpp"
-#include "storage/checkpoint/watch_history.hpp"
 #include "storage/directory/quarantine.hpp"
 
 namespace kvcluster::storage {
@@ -189,10 +188,8 @@ Status CheckpointStore::write(const CheckpointJob& job) {
   KV_CHECK(!meta_ || job.meta.applied.index >= meta_->applied.index,
            "the checkpoint index must not decrease");
   if (is_marked_) KV_TRY(mark(TreeState::kWriting));
-  // Write the watch history first, so that it covers whichever checkpoint survives a crash.
-  const std::string directory = name_of(job.environment);
-  KV_TRY(job.changes ? write_watch_history(disk_, directory, *job.changes)
-                     : remove_watch_history(disk_, directory));
+  // Write the watch history first, so that it covers either checkpoint if the commit is cut short.
+  KV_TRY(watch_history_.write(name_of(job.environment), job.changes));
   auto transaction = WriteTransaction::begin(*environment_);
   if (!transaction) return std::unexpected(std::move(transaction).error());
   transaction->limit_memory(job.max_dirty_bytes);
@@ -227,8 +224,7 @@ std::optional<kv::WatchHistory> CheckpointStore::changes() const {
 }
 
 Status CheckpointStore::copy_watch_history_to(const Environment& next) {
-  const auto history = changes();
-  return history ? write_watch_history(disk_, name_of(next.number()), *history) : Status();
+  return WatchHistoryWriter(disk_).write(name_of(next.number()), changes());
 }
 
 Result<std::shared_ptr<Environment>> CheckpointStore::create_next_environment() {

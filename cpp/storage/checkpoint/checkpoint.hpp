@@ -18,6 +18,7 @@
 #include "raft/configuration.hpp"
 #include "raft/log_entry.hpp"
 #include "storage/checkpoint/environment.hpp"
+#include "storage/checkpoint/watch_history.hpp"
 #include "storage/disk.hpp"
 #include "storage/table/memtable.hpp"
 
@@ -119,6 +120,7 @@ class CheckpointStore {
   Disk& disk_;
   std::shared_ptr<Environment> environment_;
   std::optional<CheckpointMeta> meta_;
+  WatchHistoryWriter watch_history_{disk_};
   bool is_marked_ = false;
 };
 

@@ -1,5 +1,6 @@
 #include "storage/checkpoint/watch_history.hpp"
 
+#include <algorithm>
 #include <cstdint>
 #include <limits>
 #include <memory>
@@ -13,50 +14,66 @@ namespace {
 
 // docs/internals/format.md, "changes".
 constexpr BytesView kChangesMagic = "KVCH";
-constexpr std::uint16_t kChangesVersion = 1;
-constexpr const char* kTempSuffix = ".new";
+constexpr std::uint16_t kChangesVersion = 2;
+constexpr std::uint16_t kSingleBlockVersion = 1;  // its block has no length
+// The file is truncated if it is this many times larger than the history, as after FLUSHALL.
+constexpr std::uint64_t kMaxSizeFactor = 4;
 
 std::string history_file_name(const std::string& directory) {
   return directory + "/" + kWatchHistoryFile;
 }
 
-Status write_rows(Disk& disk, const std::string& name, const kv::WatchHistory& history) {
-  auto file = disk.open(name, OpenMode::kCreateNew);
-  if (!file) return std::unexpected(std::move(file).error());
+Result<std::unique_ptr<File>> open_for_overwrite(Disk& disk, const std::string& name,
+                                                 std::uint64_t max_bytes) {
+  auto file = disk.open(name, OpenMode::kExisting);
+  if (file && (*file)->size().value_or(UINT64_MAX) <= max_bytes) return file;
+  return disk.open(name, OpenMode::kCreateNew);
+}
+
+}  // namespace
+
+Status WatchHistoryWriter::write(const std::string& directory,
+                                 const std::optional<kv::WatchHistory>& history) {
+  if (history && write_block(directory, *history)) return {};
+  end_ = {};
+  return disk_.remove(history_file_name(directory));
+}
+
+Status WatchHistoryWriter::write_block(const std::string& directory,
+                                       const kv::WatchHistory& history) {
+  std::uint64_t total = 0;
+  for (const Slice& rows : history.rows) total += rows.size();
+  const std::uint64_t added = history.added_bytes - end_.added_bytes;
+  const bool appends =
+      directory == end_.directory && added < total && end_.offset + added <= 2 * total;
+  if (!appends) end_ = {.directory = directory};
+  end_.added_bytes = history.added_bytes;
+
+  const std::string name = history_file_name(directory);
+  const auto file = appends ? disk_.open(name, OpenMode::kExisting)
+                            : open_for_overwrite(disk_, name, kMaxSizeFactor * total);
+  if (!file) return std::unexpected(file.error());
+  const auto write = [&](BytesView bytes) {
+    end_.checksum = crc32c(bytes, end_.checksum);
+    return (*file)->write_at(std::exchange(end_.offset, end_.offset + bytes.size()), bytes);
+  };
+  std::uint64_t skip = appends ? total - added : 0;
   Bytes header;
   Encoder encoder(header);
   encoder.raw(kChangesMagic);
   encoder.u16(kChangesVersion);
   encoder.u64(history.oldest.value());
   encoder.u64(history.last.value());
-  std::uint64_t offset = 0;
-  std::uint32_t checksum = 0;
-  const auto write = [&](BytesView bytes) {
-    checksum = crc32c(bytes, checksum);
-    return (*file)->write_at(std::exchange(offset, offset + bytes.size()), bytes);
-  };
+  encoder.u64(total - skip);
   KV_TRY(write(header));
   for (const Slice& rows : history.rows) {
-    KV_TRY(write(rows.view()));
+    const std::uint64_t skipped = std::min<std::uint64_t>(skip, rows.size());
+    skip -= skipped;
+    if (skipped < rows.size()) KV_TRY(write(rows.view().substr(skipped)));
   }
   Bytes trailer;
-  Encoder(trailer).u32(checksum);
-  return write(trailer);
-}
-
-}  // namespace
-
-Status write_watch_history(Disk& disk, const std::string& directory,
-                           const kv::WatchHistory& history) {
-  const std::string temp_name = history_file_name(directory) + kTempSuffix;
-  if (write_rows(disk, temp_name, history) && disk.rename(temp_name, history_file_name(directory)))
-    return {};
-  return remove_watch_history(disk, directory);
-}
-
-Status remove_watch_history(Disk& disk, const std::string& directory) {
-  KV_TRY(disk.remove(history_file_name(directory) + kTempSuffix));
-  return disk.remove(history_file_name(directory));
+  Encoder(trailer).u32(end_.checksum);
+  return (*file)->write_at(std::exchange(end_.offset, end_.offset + trailer.size()), trailer);
 }
 
 std::optional<kv::WatchHistory> read_watch_history(Disk& disk, const std::string& directory) {
@@ -64,19 +81,24 @@ std::optional<kv::WatchHistory> read_watch_history(Disk& disk, const std::string
   auto bytes = read_file(disk, history_file_name(directory), kNoLimit);
   if (!bytes) return std::nullopt;
   const auto owner = std::make_shared<const Bytes>(std::move(*bytes));
-  BytesView in = *owner;
-  if (in.size() < sizeof(std::uint32_t)) return std::nullopt;
-  Decoder checksum(in.substr(in.size() - sizeof(std::uint32_t)));
-  in.remove_suffix(sizeof(std::uint32_t));
-  if (checksum.u32() != crc32c(in)) return std::nullopt;
-  Decoder decoder(in);
-  if (decoder.raw(kChangesMagic.size()) != kChangesMagic || decoder.u16() != kChangesVersion)
-    return std::nullopt;
   kv::WatchHistory history;
-  history.oldest = Index(decoder.u64());
-  history.last = Index(decoder.u64());
-  if (!decoder.ok()) return std::nullopt;
-  history.rows.emplace_back(owner, decoder.raw(decoder.remaining()));
+  std::uint32_t checksum = 0;
+  for (Decoder in(*owner); in.remaining() > 0;) {
+    const BytesView block = BytesView(*owner).substr(owner->size() - in.remaining());
+    if (in.raw(kChangesMagic.size()) != kChangesMagic) break;
+    const std::uint16_t version = in.u16();
+    if (version != kChangesVersion && version != kSingleBlockVersion) break;
+    const Index oldest(in.u64());
+    const Index last(in.u64());
+    const BytesView rows =
+        in.raw(version == kChangesVersion ? in.u64() : in.remaining() - sizeof(checksum));
+    checksum = crc32c(block.substr(0, block.size() - in.remaining()), checksum);
+    if (in.u32() != checksum || !in.ok()) break;
+    history.oldest = oldest;
+    history.last = last;
+    history.rows.emplace_back(owner, rows);
+  }
+  if (history.rows.empty()) return std::nullopt;
   return history;
 }
 

@@ -58,15 +58,18 @@ std::optional<BytesView> LayeredTable::get(kv::Space space, BytesView key) const
 }
 
 void LayeredTable::put(kv::Space space, BytesView key, BytesView value) {
+  ++version_;
   empty_ranges_[std::to_underlying(space)].exclude(key);
   active_->put(space, key, value);
 }
 
 bool LayeredTable::edit(kv::Space space, BytesView key, const Edit& edit) {
+  ++version_;
   return active_->edit(space, key, edit);
 }
 
 void LayeredTable::erase(kv::Space space, BytesView key) {
+  ++version_;
   // A key created and deleted between checkpoints, such as a queued job, needs no tombstone.
   if (exists_in_lower_layer(space, key)) return active_->erase(space, key);
   active_->remove_entry(space, key);
@@ -90,7 +93,10 @@ bool LayeredTable::request(kv::Space space, BytesView key, Access access) const 
   return hides_base(space) || base_.request(space, key);
 }
 
-void LayeredTable::clear() { active_->clear(); }
+void LayeredTable::clear() {
+  ++version_;
+  active_->clear();
+}
 
 struct LayeredTable::TombstoneRange {
   static constexpr std::size_t kKeysPerSeek = 8;  // stepping over 8 keys costs about one seek
@@ -191,6 +197,7 @@ Result<OldLayers> LayeredTable::move_base(std::shared_ptr<Environment> base) {
 }
 
 Result<OldLayers> LayeredTable::replace_base(std::shared_ptr<Environment> base) {
+  ++version_;
   auto old = move_base(std::move(base));
   if (!old) return old;
   old->active = std::exchange(active_, std::make_shared<Memtable>());

@@ -74,6 +74,8 @@ class LayeredTable final : public kv::Table {
   // Like next_checkpoint_bytes(), but includes the checkpoint in progress.
   [[nodiscard]] std::uint64_t unwritten_checkpoint_bytes() const;
   [[nodiscard]] std::uint64_t environment_number() const;
+  // Increases whenever a record may have changed.
+  [[nodiscard]] std::uint64_t version() const { return version_; }
   [[nodiscard]] const ReadTransaction& base() const { return base_; }
 
  private:
@@ -96,6 +98,7 @@ class LayeredTable final : public kv::Table {
   std::shared_ptr<Memtable> active_;
   std::shared_ptr<const Memtable> frozen_;
   ReadTransaction base_;
+  std::uint64_t version_ = 0;
   TreeUsage base_usage_;  // cached, because dirty_page_bytes() is called for each entry
   mutable std::array<EmptyRanges, kv::kSpaceCount> empty_ranges_;  // reset by freeze()
 };

@@ -175,6 +175,7 @@ void Host::make_node() {
   options.checkpoints = {
       .policy = {.self = self_,
                  .trigger = {.log_bytes = profile.checkpoint_bytes},
+                 .idle_trigger = {.log_bytes = profile.checkpoint_bytes / 4},
                  .throttle = {.log_bytes = profile.checkpoint_limit_bytes / 3 * 2},
                  .limit = {.log_bytes = profile.checkpoint_limit_bytes}},
       .segment_bytes = profile.wal.segment_bytes,

@@ -1,4 +1,6 @@
 // Tests how checkpoints, compactions and backups share the worker and the disk.
+#include <map>
+
 #include "node/node_fixture.hpp"
 #include "testing/disk/flat_tree.hpp"
 
@@ -53,6 +55,61 @@ TEST_F(SchedulerTest, WatchHistorySurvivesCompactionAndRestart) {
       cursor, [&](const kv::Change& change) { keys.emplace_back(change.key); })) {
   }
   EXPECT_THAT(keys, ElementsAre("watched", "large"));
+}
+
+TEST_F(SchedulerTest, WatchHistorySurvivesRestartAfterEachCheckpoint) {
+  first().options.watch_buffer_bytes = 4096;
+  start();
+  for (int restart = 0; restart < 12; ++restart) {
+    for (int i = 0; i <= restart; ++i) {
+      for (const char* key : {"a", "b", "c"}) call({"SET", key, Bytes(200, 'v')});
+      ASSERT_EQ(save(), kv::Reply::ok());
+    }
+    const Index oldest = first()->changes()->oldest();
+    const auto history = [&] {
+      std::map<Index, Bytes> keys;
+      replica::ChangeRing::Cursor cursor{.next = oldest};
+      Bytes key;
+      const auto visit = [&](const kv::Change& change) { key = change.key; };
+      while (const auto revision = first()->changes()->read(cursor, visit)) keys[*revision] = key;
+      return keys;
+    };
+    const auto before = history();
+    start();
+    ASSERT_LE(first()->changes()->oldest(), oldest);
+    ASSERT_EQ(history(), before);
+  }
+}
+
+TEST_F(SchedulerTest, QuietNodeCheckpointsRarely) {
+  first().options.checkpoints.policy.idle_trigger.log_bytes = 100'000;
+  start();
+  const std::uint64_t& checkpoints = scheduler().counters().checkpoints;
+  const auto write_and_pause = [&](std::size_t bytes, Duration pause) {
+    call({"SET", "key", Bytes(bytes, 'v')});
+    run();
+    clock += pause;
+    run();
+  };
+  for (int i = 0; i < 5; ++i) write_and_pause(15'000, std::chrono::hours(1));
+  EXPECT_EQ(checkpoints, 0U);
+  write_and_pause(1, std::chrono::hours(1));
+  EXPECT_EQ(checkpoints, 1U) << "the oldest change has waited for six hours";
+  write_and_pause(100'000, seconds(1));
+  EXPECT_EQ(checkpoints, 1U);
+  run(seconds(4));
+  EXPECT_EQ(checkpoints, 2U) << "the node is idle after a large change";
+  clock += std::chrono::days(1);
+  run();
+  EXPECT_EQ(checkpoints, 2U) << "nothing has changed";
+}
+
+TEST_F(SchedulerTest, IdleNodeReleasesDeletedData) {
+  start_with_large_key();
+  start();
+  call({"DEL", "large"});
+  run(seconds(7));
+  EXPECT_LT(first()->store()->table().usage().file_bytes, 10'000U);
 }
 
 TEST_F(SchedulerTest, IdleNodeReleasesFlushedData) {
@@ -160,6 +217,21 @@ TEST_F(SchedulerTest, BackupGetsAsMuchTimeAsTheLastCheckpoint) {
   EXPECT_EQ(save(), kv::Reply::nil());
   run(seconds(2));
   EXPECT_EQ(await_reply(), kv::Reply::ok());
+}
+
+TEST_F(SchedulerTest, OnlySustainedWritesRefillTheSpareSegments) {
+  first().options.checkpoints.idle = seconds(1);
+  first().options.checkpoints.segment_bytes = first().options.store.wal.segment_bytes;
+  start();
+  const auto spares_after_write = [&](std::size_t bytes) {
+    call({"SET", "key", Bytes(bytes, 'v')});
+    run(seconds(3));
+    return first()->store()->wal().spares().count();
+  };
+  EXPECT_EQ(spares_after_write(10'000), 0U);
+  EXPECT_EQ(spares_after_write(20'000), 2U);
+  EXPECT_EQ(spares_after_write(10'000), 1U) << "the log has moved on to a spare segment";
+  EXPECT_EQ(spares_after_write(20'000), 2U);
 }
 
 TEST_F(SchedulerTest, FailedPreallocationIsNotRetried) {

@@ -98,11 +98,31 @@ TEST_F(ExportsTest, DumpsPeriodicallyAfterChangesAndRetriesSooner) {
   EXPECT_EQ(started_after(minutes(1)), 1U);
   EXPECT_EQ(scheduler().saves().status().pending, 1U);
   finish();
+  const Index dumped = applied();
+  call({"LPOP", "empty"});
+  ASSERT_GT(applied(), dumped);
   EXPECT_EQ(started_after(hours(2)), 1U) << "nothing has changed";
+  EXPECT_EQ(scheduler().saves().status().unchanged_index, applied());
   save();
   finish(fail(ErrorCode::kDiskFull, "full"));
   EXPECT_EQ(started_after(minutes(4)), 2U);
   EXPECT_EQ(started_after(minutes(1)), 3U);
+}
+
+TEST_F(ExportsTest, EveryKindOfChangeCausesPeriodicDump) {
+  first()->set_dump_interval(hours(1));
+  std::size_t dumps = 0;
+  for (const std::vector<BytesView>& command : {std::vector<BytesView>{"SET", "key", "value"},
+                                                {"APPEND", "key", "more"},
+                                                {"EXPIRE", "key", "100000"},
+                                                {"SWAPDB", "0", "1"},
+                                                {"SADD", "set", "member"},
+                                                {"DEL", "set"},
+                                                {"FLUSHALL"}}) {
+    call(command);
+    EXPECT_EQ(started_after(hours(1)), ++dumps) << command.front();
+    finish();
+  }
 }
 
 TEST_F(ExportsTest, RepairDoesNotReplaceDump) {

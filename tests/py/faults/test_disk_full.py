@@ -418,6 +418,8 @@ def test_follower_exits_on_enospc_during_catch_up(small: SmallCluster, by_snapsh
     for _ in range(25):
         assert small.write()
     if by_snapshot:
+        with cluster.node_client(leader) as client:
+            client.save()
         cluster.wait_for(lambda: cluster.status(leader).first_index > 20, what="log truncation")
         cluster.restart(follower)
     small.assert_stops_and_restarts(follower)

@@ -44,6 +44,9 @@ struct WatchHistory {
   Index oldest;  // the history is complete for log indexes in [oldest, last]
   Index last;
   std::vector<Slice> rows;
+  // The size of all rows that the producer has ever added. Rows are only added at the end and
+  // removed from the front, so this tells which of them are new.
+  std::uint64_t added_bytes = 0;
 };
 
 class ChangeObserver {
