@@ -13,7 +13,15 @@ from pathlib import Path
 
 from rich.console import Console
 
-from bench.experiments import failover, footprint, latency, pipelines, replicated, throughput
+from bench.experiments import (
+    disk_writes,
+    failover,
+    footprint,
+    latency,
+    pipelines,
+    replicated,
+    throughput,
+)
 from bench.machine import describe_run, file_system, is_in_memory
 from bench.options import Options
 from bench.page import PAGE_FILE, Section, update_page
@@ -31,9 +39,10 @@ BENCHMARKS: dict[str, tuple[str, Callable[[Options], Section]]] = {
     "latency": (latency.TITLE, latency.run),
     "pipelines": (pipelines.TITLE, pipelines.run),
     "failover": (failover.TITLE, failover.run),
+    "disk-writes": (disk_writes.TITLE, disk_writes.run),
     "footprint": (footprint.TITLE, footprint.run),
 }
-_DEFAULT = ("throughput", "replicated", "latency", "pipelines", "failover")
+_DEFAULT = ("throughput", "replicated", "latency", "pipelines", "failover", "disk-writes")
 
 
 def _arguments() -> argparse.Namespace:
