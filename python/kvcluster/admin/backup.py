@@ -26,7 +26,7 @@ class BackupWriter:
     def __init__(self, file: IO[bytes]) -> None:
         self._file = file
         self._check = _core.backup.Check()
-        # The default level 3 saves about 4 % of the bytes, but takes three times as long or more.
+        # The default level 3 saves about 5 % of the bytes, but takes three times as long or more.
         self._compressor = zstandard.ZstdCompressor(level=1, write_checksum=True).compressobj()
 
     def write(self, chunk: bytes) -> None:
