@@ -3,6 +3,7 @@ kv_layer(frontend
     acl/access_control.cpp
     acl/access_log.cpp
     acl/access_text.cpp
+    acl/inherited_state.cpp
     acl/password_history.cpp
     admin/backup_commands.cpp
     admin/client_queries.cpp
@@ -63,6 +64,7 @@ kv_layer(frontend
     reply/usage_errors.cpp
     reports/health_checks.cpp
     reports/info_text.cpp
+    reports/latency_check.cpp
     reports/member_report.cpp
     reports/members_view.cpp
     reports/memory_report.cpp
@@ -79,6 +81,7 @@ kv_layer(frontend
     stats/command_stats.cpp
     stats/latency_events.cpp
     stats/latency_histogram.cpp
+    stats/latency_monitor.cpp
     stats/limit_hits.cpp
     stats/redacted_command.cpp
     stats/slow_log.cpp

@@ -27,6 +27,13 @@ frontend::CpuTime cpu_time_of(int scope) {
   return {to_duration(usage.ru_utime), to_duration(usage.ru_stime)};
 }
 
+Duration runnable_time() {
+  std::int64_t running_ns = 0;
+  std::int64_t runnable_ns = 0;
+  std::ifstream("/proc/thread-self/schedstat") >> running_ns >> runnable_ns;
+  return std::chrono::duration_cast<Duration>(std::chrono::nanoseconds(runnable_ns));
+}
+
 frontend::ProcessMemory process_memory() {
   std::uint64_t virtual_pages = 0;
   std::uint64_t resident_pages = 0;
@@ -49,6 +56,7 @@ frontend::ProcessUsage read_process_usage() {
       .memory = process_memory(),
       .cpu = cpu_time_of(RUSAGE_SELF),
       .event_loop_cpu = cpu_time_of(RUSAGE_THREAD),
+      .event_loop_runnable = runnable_time(),
       .system_memory_bytes =
           static_cast<std::uint64_t>(::sysconf(_SC_PHYS_PAGES)) * system_page_bytes(),
       .process_id = ::getpid(),

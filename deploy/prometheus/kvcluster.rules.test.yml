@@ -192,6 +192,21 @@ tests:
         eval_time: 23m
         exp_samples: []
 
+  - name: slow requests fire for the node that has them
+    interval: 1m
+    input_series:
+      - series: kvcluster_warning{job="kvcluster", instance="a", name="slow_requests"}
+        values: 0 1 1 1 0
+      - series: kvcluster_warning{job="kvcluster", instance="b", name="slow_requests"}
+        values: 0x4
+    promql_expr_test:
+      - expr: sum by (instance) (ALERTS{alertname="KvclusterSlowRequests", alertstate="firing"})
+        eval_time: 3m
+        exp_samples: [{labels: '{instance="a"}', value: 1}]
+      - expr: ALERTS{alertname="KvclusterSlowRequests"}
+        eval_time: 4m
+        exp_samples: []
+
   - name: an import has an hour to finish
     interval: 1m
     input_series:

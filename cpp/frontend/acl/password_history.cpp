@@ -1,6 +1,10 @@
 #include "frontend/acl/password_history.hpp"
 
+#include <fmt/format.h>
+
+#include <algorithm>
 #include <chrono>
+#include <string>
 #include <utility>
 #include <vector>
 
@@ -26,6 +30,8 @@ void PasswordHistory::update(PasswordHashes hashes) {
     hashes.insert(hash);
     retired.erase(hash);
   }
+  if (hashes_.empty() && !hashes.empty() && view_.state() != nullptr)
+    open_until_ = view_.status().core.last_log.index;
   if (hashes != hashes_) save_(hashes);
   hashes_ = std::move(hashes);
   access_.passwords_changed(std::move(retired));
@@ -38,7 +44,21 @@ Instant PasswordHistory::next_poll() const {
   return can_submit ? retry_at_ : Instant::max();
 }
 
+void PasswordHistory::list_inherited_state() {
+  if (view_.state() == nullptr) return;
+  // A leader may have truncated the log since.
+  if (view_.state()->applied() < std::min(*open_until_, view_.status().core.last_log.index)) return;
+  open_until_.reset();
+  inherited_ = InheritedState::of(*view_.state());
+  if (const std::string text = inherited_.describe(*view_.state()); !text.empty()) {
+    log_.warn(
+        fmt::format("this node has got its first password. {} {}", text, kInheritedStateAdvice),
+        {{"event", "first_password"}});
+  }
+}
+
 void PasswordHistory::poll(Instant now) {
+  if (open_until_) list_inherited_state();
   if (now < next_poll()) return;
   if (step_ == Step::kIdle) {
     // This node may not have applied the entry that added the password.

@@ -5,12 +5,17 @@
 // the configuration, the node refuses it at once, and removes it with an ordinary ACL SETUSER. The
 // hash is forgotten only afterwards, so a crash or a lost quorum merely delays the removal.
 //
+// Without a password, anybody may have created users or stored settings. A node that has data when
+// it gets its first password therefore lists them, once it has applied its log.
+//
 // Thread-safety: none.
 #pragma once
 
 #include <functional>
+#include <optional>
 
 #include "frontend/acl/access_control.hpp"
+#include "frontend/acl/inherited_state.hpp"
 #include "frontend/node_view.hpp"
 #include "frontend/reply/reply_queue.hpp"
 #include "node/event_log.hpp"
@@ -26,8 +31,8 @@ class PasswordHistory {
 
   // The arguments must outlive this object.
   PasswordHistory(const NodeView& view, replica::RequestBatch& batch, AccessControl& access,
-                  node::EventLog& log)
-      : view_(view), batch_(batch), access_(access), log_(log) {}
+                  InheritedState& inherited, node::EventLog& log)
+      : view_(view), batch_(batch), access_(access), inherited_(inherited), log_(log) {}
 
   // `saved` is the last value that an earlier process has passed to `save`.
   void open(PasswordHashes saved, Save save);
@@ -45,14 +50,18 @@ class PasswordHistory {
   // Remembers `hashes` and the configured passwords.
   void update(PasswordHashes hashes);
   void finish_removal();
+  void list_inherited_state();
 
   const NodeView& view_;
   replica::RequestBatch& batch_;
   AccessControl& access_;
+  InheritedState& inherited_;
   node::EventLog& log_;
   Save save_ = [](const PasswordHashes&) {};
   PasswordHashes hashes_;    // configured or retired
   PasswordHashes removing_;  // retired when the current attempt began
+  std::optional<Index>
+      open_until_;  // the end of the log at the first password, until it is applied
   Step step_ = Step::kIdle;
   Instant retry_at_{};
 };

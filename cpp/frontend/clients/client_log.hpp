@@ -46,7 +46,7 @@ class ClientLog {
   // `reason` is appended to the message, and each reason is rate-limited separately.
   void subscriber_closed(Instant now, std::string_view client, std::string_view name,
                          std::string_view reason);
-  // A warning about what an outage has done to clients. Rate-limited per event.
+  // A warning about what an outage or a slow node has done to clients. Rate-limited per event.
   void outage(Instant now, std::string_view event, std::string_view message);
   // Rate-limited per address, with a separate limit for wrong passwords.
   void access_denied(Instant now, std::string_view address, const DeniedAccess& refused);

@@ -25,7 +25,7 @@ Clients::Clients(NodeView& view, node::EventLog& log, ClientIds ids)
     : view_(view),
       parts_(view, kPartsCallbacks, ids),
       log_(log),
-      passwords_(view, parts_.batch, parts_.access, log) {
+      passwords_(view, parts_.batch, parts_.access, parts_.inherited, log) {
   parts_.access_log.on_denial = [this](Instant now, const DeniedAccess& denied,
                                        std::uint64_t connection) {
     log_.access_denied(now, find(connection)->address, denied);
@@ -209,11 +209,18 @@ void Clients::record_iteration(Instant begin, Instant end) {
   parts_.stats.record_latency(parts_.view, LatencyEvent::kIteration, end - begin);
   parts_.stats.latencies.iterations.add(end - begin);
   parts_.stats.sampler.sample_if_due(view_, parts_.stats, end);
+  LatencyMonitor& monitor = parts_.stats.monitor;
+  if (!monitor.advance(view_, end)) return;
+  if (!monitor.was_slow(LatencyMonitor::kRead) && !monitor.was_slow(LatencyMonitor::kWrite)) return;
+  parts_.presence.measure_round_trips();
+  const std::string problem = parts_.callbacks.describe_slowness(parts_, view_.status());
+  if (!problem.empty()) log_.outage(end, "slow_requests", problem);
 }
 
 void Clients::record_wal_sync(Duration elapsed) {
   parts_.stats.record_latency(parts_.view, LatencyEvent::kWalSync, elapsed);
   parts_.stats.latencies.wal_syncs.add(elapsed);
+  parts_.stats.monitor.on_sync(elapsed);
 }
 
 void Clients::options_changed() {

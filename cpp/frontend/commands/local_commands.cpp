@@ -4,11 +4,13 @@
 
 #include "frontend/admin/peer_queries.hpp"
 #include "frontend/commands/command_docs.hpp"
+#include "frontend/reports/latency_check.hpp"
 #include "frontend/reports/member_report.hpp"
 
 namespace kvcluster::frontend {
 
-constexpr Parts::Callbacks kPartsCallbacks = {all_commands, answer_peer_query, member_report};
+constexpr Parts::Callbacks kPartsCallbacks = {all_commands, answer_peer_query, member_report,
+                                              describe_slowness};
 
 std::span<const LocalCommand> local_commands() {
   static const std::vector<LocalCommand> kCommands = [] {

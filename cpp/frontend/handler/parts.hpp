@@ -9,6 +9,7 @@
 
 #include "frontend/acl/access_control.hpp"
 #include "frontend/acl/access_log.hpp"
+#include "frontend/acl/inherited_state.hpp"
 #include "frontend/blocking/key_waits.hpp"
 #include "frontend/listeners/listeners.hpp"
 #include "frontend/presence/presence.hpp"
@@ -25,6 +26,7 @@ struct Parts {
     std::vector<const kv::Command*> (*all_commands)();
     kv::Reply (*answer_peer_query)(Parts& parts, BytesView body);
     Bytes (*member_report)(const Parts& parts, const NodeStatus& status);
+    std::string (*describe_slowness)(const Parts& parts, const NodeStatus& status);
   };
 
   // Requires: `node` outlives this object, and node.options() is already initialized.
@@ -40,6 +42,7 @@ struct Parts {
   Statistics stats{.startup_memory_bytes = view.process_usage().memory.allocated_bytes};
   AccessControl access{view.options(), callbacks.all_commands()};
   AccessLog access_log{view, registry, stats.counters};
+  InheritedState inherited;
   KeyWaits key_waits;
   PopLedger pops{view, batch};
   Listeners listeners;

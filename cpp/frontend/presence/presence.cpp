@@ -79,6 +79,8 @@ void Presence::on_reply(Peer& peer, const replica::PresenceReply& reply) {
   while (!transfer.in_flight.empty() && transfer.in_flight.front().sequence <= reply.sequence) {
     transfer.confirmed = std::max(transfer.confirmed, transfer.in_flight.front().ticket);
     transfer.in_flight_bytes -= transfer.in_flight.front().bytes();
+    peer.round_trips.push_back(view_.now() - transfer.in_flight.front().sent_at);
+    if (peer.round_trips.size() > kRoundTripSamples) peer.round_trips.pop_front();
     transfer.in_flight.pop_front();
   }
 }
@@ -108,6 +110,12 @@ BytesView Presence::report(NodeId id) const {
   const auto found = peers_.find(id);
   if (found == peers_.end() || !found->second.is_reachable()) return {};
   return found->second.report;
+}
+
+Duration Presence::round_trip(NodeId id) const {
+  const auto found = peers_.find(id);
+  if (found == peers_.end() || found->second.round_trips.empty()) return {};
+  return std::ranges::min(found->second.round_trips);
 }
 
 void Presence::await_counts(std::uint64_t request) {
@@ -209,6 +217,7 @@ void Presence::send_counts() {
       transfer.unsent.pop_front();
       transfer.in_flight_bytes += update.bytes();
       update.sequence = send(id, peer, Kind::kUpdate, update.body);
+      update.sent_at = view_.now();
     }
   }
 }

@@ -41,6 +41,7 @@ class Presence {
   static constexpr std::size_t kMaxInFlightBytes = 4 * SubscriberCounts::kMaxUpdateBytes;
   // A report has a few hundred bytes, plus a sentence for each warning.
   static constexpr std::size_t kMaxReportBytes = 64U << 10U;
+  static constexpr std::size_t kRoundTripSamples = 8;
 
   // Returns the report that heartbeats carry from feature level 2 (reports/member_report.hpp).
   using Reporter = std::function<Bytes(const NodeStatus&)>;
@@ -72,6 +73,11 @@ class Presence {
   [[nodiscard]] Duration silence(NodeId id) const;
   // Returns the last report of a reachable peer, or an empty string. Valid until the next event.
   [[nodiscard]] BytesView report(NodeId id) const;
+  // Sends an update to every reachable peer, even if nothing has changed.
+  void measure_round_trips() { ++last_ticket_; }
+  // The shortest time in which the peer has acknowledged one of the last updates, or zero. Unlike
+  // an average, it excludes most of the time in which either node was busy.
+  [[nodiscard]] Duration round_trip(NodeId id) const;
   // Completes `request` once every reachable peer has the current subscriber counts.
   void await_counts(std::uint64_t request);
   // Runs the QueryHandler at most once on each reachable peer, and completes `request` with
@@ -95,6 +101,7 @@ class Presence {
     Slice body;
     Ticket ticket = 0;           // acknowledging this update confirms the tickets up to this one
     std::uint64_t sequence = 0;  // set when the update is sent
+    Instant sent_at{};
   };
   // The transfer of this node's counts to one peer.
   struct Transfer {
@@ -110,6 +117,7 @@ class Presence {
     int missed_heartbeats = 0;
     std::optional<LogPosition> log_position;
     Bytes report;
+    std::deque<Duration> round_trips;       // oldest first
     std::uint64_t sent = 0;                 // the last sequence number sent
     std::optional<std::uint64_t> received;  // set while this node has the peer's counts
     std::optional<Transfer> transfer;       // if unset, a reachable peer needs all counts

@@ -7,6 +7,7 @@
 #include <chrono>
 #include <vector>
 
+#include "frontend/reports/latency_check.hpp"
 #include "frontend/reports/setting_checks.hpp"
 #include "frontend/reports/status_json.hpp"
 #include "kv/state/cluster_settings.hpp"
@@ -160,6 +161,14 @@ std::optional<Problem> limits_hit(const MetricSource& source) {
                              fmt::join(limits, ", "))};
 }
 
+std::optional<Problem> first_password(const MetricSource& source) {
+  const kv::StateMachine* const state = source.parts.view.state();
+  const std::string text = state == nullptr ? "" : source.parts.inherited.describe(*state);
+  if (text.empty()) return std::nullopt;
+  return Problem{
+      fmt::format("Node {} has got its first password. {}", source.status.id.value(), text)};
+}
+
 std::optional<Problem> upgrade_unfinished(const MetricSource& source) {
   const node::Upgrade upgrade = source.parts.view.upgrade();
   // A node that is catching up may not have applied the entry that raised the level.
@@ -176,6 +185,9 @@ constexpr HealthCheck kHealthChecks[] = {
     {"member_down", CheckScope::kCluster, member_down,
      "Restart the node, or check its network. If a majority of the members is lost for good, see "
      "docs/runbooks/lost-quorum.md."},
+    {"slow_requests", CheckScope::kNode, slow_requests,
+     "Remove that cause. For more detail, run CONFIG SET latency-monitor-threshold 100, and later "
+     "LATENCY DOCTOR on that node."},
     {"settings_differ", CheckScope::kCluster, settings_differ,
      "Give all members the same values. A new leader applies its own, so it may evict keys or "
      "refuse requests. Repeat a CONFIG SET that a member has missed, or has lost in a restart."},
@@ -184,6 +196,7 @@ constexpr HealthCheck kHealthChecks[] = {
     {"extra_passwords", CheckScope::kNode, extra_passwords,
      "Finish the rotation, if one is in progress. Otherwise list the SHA-256 hashes with ACL "
      "GETUSER default, and remove each extra one with ACL SETUSER default !HASH."},
+    {"first_password", CheckScope::kNode, first_password, kInheritedStateAdvice},
     {"setting_overridden", CheckScope::kNode, setting_overridden,
      "Restart the node with the stored value, or store the node's value with CONFIG SET."},
     {"upgrade_unfinished", CheckScope::kCluster, upgrade_unfinished,

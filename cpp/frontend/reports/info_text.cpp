@@ -309,6 +309,7 @@ void reset_info_stats(Parts& parts) {
   parts.stats.command_stats.reset();
   parts.stats.sampler.reset();
   parts.stats.last_limit_hits.clear();
+  parts.inherited = {};
 }
 
 }  // namespace kvcluster::frontend

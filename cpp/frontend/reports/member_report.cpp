@@ -9,7 +9,7 @@ namespace kvcluster::frontend {
 namespace {
 
 // These values are part of the wire format. A receiver skips the kinds that it does not know.
-enum class ReportItem : std::uint8_t { kSetting = 0, kWarning = 1, kCritical = 2 };
+enum class ReportItem : std::uint8_t { kSetting = 0, kWarning = 1, kCritical = 2, kDelays = 3 };
 
 }  // namespace
 
@@ -30,6 +30,10 @@ Bytes member_report(const Parts& parts, const NodeStatus& status) {
           problem->text);
     }
   }
+  Bytes delays;
+  for (const auto field : kDelayFields)
+    Encoder(delays).u32(static_cast<std::uint32_t>((parts.stats.monitor.delays().*field).count()));
+  add(ReportItem::kDelays, "", delays);
   return report;
 }
 
@@ -45,6 +49,9 @@ std::optional<MemberReport> peer_report(const Parts& parts, NodeId member) {
     if (kind == ReportItem::kSetting) report.settings[name] = text;
     if (kind == ReportItem::kWarning || kind == ReportItem::kCritical)
       report.problems[name] = {text, kind == ReportItem::kCritical};
+    if (kind != ReportItem::kDelays) continue;
+    Decoder delays(text);
+    for (const auto field : kDelayFields) report.delays.*field = Duration(delays.u32());
   }
   return report;
 }

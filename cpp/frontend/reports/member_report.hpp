@@ -17,6 +17,7 @@ using SettingValues = std::map<std::string, std::string>;
 struct MemberReport {
   SettingValues settings;                   // see shared_settings()
   std::map<std::string, Problem> problems;  // of the checks with Scope::kNode, by name
+  Delays delays;
 };
 
 // Returns the encoded MemberReport of this node.

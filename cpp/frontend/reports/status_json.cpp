@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <nlohmann/json.hpp>
 #include <string>
+#include <utility>
 
 #include "frontend/reply/client_errors.hpp"
 #include "frontend/reports/health_checks.hpp"
@@ -72,6 +73,16 @@ Json warnings_json(const MetricSource& source) {
     }
   }
   return warnings;
+}
+
+Json latency_json(const LatencyMonitor& monitor) {
+  using enum LatencyMonitor::Kind;
+  Json medians = Json::object();
+  for (const auto& [kind, name] :
+       {std::pair{kRead, "read_us"}, {kWrite, "write_us"}, {kSync, "sync_us"}}) {
+    if (const auto median = monitor.median(kind)) medians[name] = median->count();
+  }
+  return medians;
 }
 
 Json jobs_json(const NodeActivity& activity) {
@@ -158,6 +169,7 @@ Json status_json(const Parts& parts) {
         {"state", status.hashes.state.hex()},
         {"cluster_time_ms", status.cluster_time}}},
       {"members", members_json({parts, status})},
+      {"latency", latency_json(parts.stats.monitor)},
       {"jobs", jobs_json(view.activity())},
       {"storage",
        {{"inline_batches", status.storage.inline_batches},

@@ -153,6 +153,12 @@ void CommandRecorder::record_reply(std::uint64_t id, const ReplyQueue::PendingRe
   waiting.stats->counts.add(waiting.execution_time, elapsed, is_error);
   if (waiting.request_bytes > 0) {
     (waiting.is_write ? stats_.latencies.writes : stats_.latencies.reads).add(elapsed);
+    // A blocking command waits on purpose, and a query such as CLIENT LIST for the farthest peer.
+    if (waiting.kind != ReplyKind::kBlocking &&
+        (waiting.is_linearizable || !waiting.pauses_input)) {
+      stats_.monitor.on_reply(waiting.is_write ? LatencyMonitor::kWrite : LatencyMonitor::kRead,
+                              elapsed, waiting.execution_time, queue_.size());
+    }
   }
   stats_.record_latency(view_, LatencyEvent::kCommand, elapsed);
   const std::uint64_t number = queue_.full_number(id, kReplyNumberMask);

@@ -31,6 +31,12 @@ void LatencyHistogram::add(Duration elapsed) {
   ++buckets_[latency_bucket(elapsed)];
 }
 
+void LatencyHistogram::merge(const LatencyHistogram& other) {
+  count_ += other.count_;
+  sum_ += other.sum_;
+  for (std::size_t i = 0; i < kBuckets; ++i) buckets_[i] += other.buckets_[i];
+}
+
 std::uint64_t LatencyHistogram::count_at_most(Duration bound) const {
   return std::reduce(buckets_.begin(), buckets_.begin() + latency_bucket(bound) + 1);
 }

@@ -16,6 +16,7 @@ class LatencyHistogram {
   static constexpr Duration kMaxDuration{std::int64_t{1} << 32U};
 
   void add(Duration elapsed);
+  void merge(const LatencyHistogram& other);
 
   [[nodiscard]] std::uint64_t count() const { return count_; }
   [[nodiscard]] Duration sum() const { return sum_; }

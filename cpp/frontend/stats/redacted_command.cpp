@@ -20,6 +20,8 @@ std::size_t count_public_args(std::span<const BytesView> args, bool is_error) {
   };
   if (is("auth")) return 1;
   if (is("hello") || is("acl")) return 2;
+  // No subcommand that exists here has more arguments. Redis's SET and CONFIG take passwords.
+  if (is("sentinel")) return 3;
   if (is("kv.once") && args.size() > 3 && !kv::equals_ignoring_case(args[3], "kv.once"))
     return 3 + count_public_args(args.subspan(3), is_error);
   // Only `requirepass` holds a secret, but a client may try others of Redis, such as `masterauth`.

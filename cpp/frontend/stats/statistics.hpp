@@ -10,6 +10,7 @@
 #include "frontend/stats/client_counters.hpp"
 #include "frontend/stats/command_stats.hpp"
 #include "frontend/stats/latency_events.hpp"
+#include "frontend/stats/latency_monitor.hpp"
 #include "frontend/stats/limit_hits.hpp"
 #include "frontend/stats/slow_log.hpp"
 #include "frontend/stats/stats_sampler.hpp"
@@ -32,6 +33,7 @@ struct Statistics {
   SlowLog slow_log{};
   LatencyEvents latency_events{};
   NodeLatencies latencies{};
+  LatencyMonitor monitor{};
   StatsSampler sampler{};
   std::map<BytesView, std::uint64_t> at_reset{};  // by INFO field name
   // The time of the current batch of completions. It saves reading the clock for each of them.

@@ -3,6 +3,7 @@
 The units and the verdict match those of the status page (cpp/server/status_page.html).
 """
 
+from collections.abc import Iterator
 from datetime import UTC, datetime
 from typing import Any
 
@@ -56,7 +57,7 @@ def is_healthy(survey: Survey) -> bool:
 
 
 def figures(node: NodeReport, survey: Survey) -> dict[str, Any]:
-    """Returns a node's version, lag in log entries, sizes in bytes, clients and backup times."""
+    """Returns a node's version, lag in log entries, sizes, clients, latencies and backup times."""
     if node.status is None:
         return {}
     leader = survey.leader.status if survey.leader else None
@@ -69,6 +70,8 @@ def figures(node: NodeReport, survey: Survey) -> dict[str, Any]:
         "lag": next((member.get("lag", 0) for member in members if member["id"] == node.id), None),
         **{name: storage[name] for name in sizes},
         "clients": mapping(node.status.fields["clients"])["connections_open"],
+        # Version 0.5.0 reports no latency.
+        "latency": dict(mapping(node.status.fields.get("latency", {}))),
         **{name: state[name] for name in ("last_backup_time", "last_archive_time")},
     }
 
@@ -91,7 +94,19 @@ def render(survey: Survey) -> Group:
         color = "red" if warning["severity"] == "critical" else "yellow"
         heading = f"{warning['severity']}: {warning['problem']}"
         lines.append(Text.assemble((heading, color), f"\n  {warning['next_step']}"))
-    return Group(table, _backup_times(survey), *lines) if table.row_count else Group(*lines)
+    if not table.row_count:
+        return Group(*lines)
+    return Group(table, *_latencies(survey), _backup_times(survey), *lines)
+
+
+def _latencies(survey: Survey) -> Iterator[Text]:
+    for node in survey.nodes:
+        if medians := figures(node, survey).get("latency"):
+            times = (
+                f"{name.removesuffix('_us')} {us / 1000:.{1 if us < 10_000 else 0}f} ms"
+                for name, us in medians.items()
+            )
+            yield Text(f"Median latency of node {node.id} in the last minute: {', '.join(times)}.")
 
 
 def _verdict(survey: Survey) -> Text:

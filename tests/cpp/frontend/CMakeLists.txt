@@ -30,7 +30,7 @@ kv_test(frontend
     server_commands_test.cpp
     session_pop_test.cpp
     session_test.cpp
-    stale_users_test.cpp
+    slow_requests_test.cpp stale_users_test.cpp
     stats_test.cpp
     streams_test.cpp
     topology_test.cpp

@@ -20,7 +20,8 @@ class FakeNodeView : public NodeView, public kv::ProgressReporter {
   [[nodiscard]] ProcessUsage process_usage() const override {
     return {.memory = {3U << 20U, 2U << 20U, 1U << 20U},
             .cpu = {std::chrono::seconds(3), std::chrono::seconds(2)},
-            .event_loop_cpu = {std::chrono::seconds(2), std::chrono::seconds(1)},
+            .event_loop_cpu = {std::chrono::seconds(2) + running, std::chrono::seconds(1)},
+            .event_loop_runnable = runnable,
             .system_memory_bytes = 1U << 30U,
             .process_id = 4242,
             .operating_system = "Linux 6.1.0 x86_64"};
@@ -115,6 +116,8 @@ class FakeNodeView : public NodeView, public kv::ProgressReporter {
     service_state.set_has_leader(time, id != 0);
   }
 
+  Duration running{};  // added to the time of the event loop
+  Duration runnable{};
   settings::NodeOptions node_options;
   NodeStatus node_status;
   NodeActivity node_activity;

@@ -1,3 +1,5 @@
+#include <gmock/gmock.h>
+
 #include "frontend/clients_fixture.hpp"
 
 namespace kvcluster::frontend {
@@ -110,6 +112,32 @@ TEST_F(RetiredPassword, OtherPasswordStillProtectsNodeWithoutItsOwn) {
   configure("");
   EXPECT_TRUE(call("SET k v").starts_with("-NOAUTH"));
   EXPECT_EQ(stored(), hashes_of({"other"}));
+}
+
+using FirstPassword = ClientsTest;
+
+TEST_F(FirstPassword, NamesEarlierUsersAndSettingsUntilTheyAreChecked) {
+  using ::testing::HasSubstr;
+  using ::testing::Not;
+  const auto status = [&] { return call("AUTH secret;KV.STATUS"); };
+  clients.passwords().open({}, [](const PasswordHashes&) {});
+  call("ACL SETUSER spy on nopass;ACL SETUSER \xff;CONFIG SET maxmemory 9999999;KV.BACKUP STORED");
+  options.password = "secret";
+  clients.options_changed();
+  run();
+  const char* const named =
+      R"(Users from before: "spy", "\xff". Stored settings from before: "max-data-bytes".)";
+  EXPECT_THAT(log, ::testing::Contains(HasSubstr(named)));
+  call("AUTH secret;ACL SETUSER later");
+  EXPECT_THAT(status(), HasSubstr(named));
+  call("AUTH secret;ACL DELUSER \xff spy");
+  EXPECT_THAT(status(), HasSubstr("Users from before: none."));
+  call("AUTH secret;CONFIG RESETSTAT");
+  EXPECT_THAT(status(), Not(HasSubstr("first_password")));
+
+  options.password = "secret\nsecond";
+  clients.options_changed();
+  EXPECT_THAT(status(), Not(HasSubstr("first_password")));
 }
 
 }  // namespace

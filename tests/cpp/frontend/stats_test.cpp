@@ -110,6 +110,7 @@ TEST_F(FrontendStats, SlowlogRedactsPasswords) {
   send_bytes(
       "AUTH sesame\r\nHELLO 2 AUTH default sesame\r\nHELLO 2 ATH default sesame\r\n"
       "CONFIG SET requirepass sesame\r\nACL SETUSR bob >sesame\r\nATH sesame\r\n"
+      "SENTINEL SET mymaster auth-pass sesame\r\nSENTINEL CONFIG SET sentinel-pass sesame\r\n"
       "KV.ONCE c 1 ACL SETUSER bob >sesame\r\n");
   (void)received();
   const Bytes all = call({"SLOWLOG", "GET", "-1"});

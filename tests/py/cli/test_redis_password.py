@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+from kvcluster.testing.waiting import wait_until
 from tests.py.support.machine import COMMAND, Machine, stop
 from tests.py.support.processes import HANG_SECONDS
 
@@ -112,3 +113,18 @@ def test_removal_survives_a_crash_without_quorum(machine: Machine) -> None:
         lambda: "has 1 password besides" in machine.cli("-p 7002 -a third kv.status"), "the warning"
     )
     assert (accepting(machine, "second"), accepting(machine, "other")) == ([], [1, 2, 3])
+
+
+def test_first_password_names_what_strangers_may_have_left(machine: Machine) -> None:
+    node = machine.start("")
+    machine.await_reply("acl setuser spy on nopass +@all ~*", "OK")
+    assert machine.cli("config set maxmemory 1gb") == "OK"
+    stop(node)
+    node = machine.start("--requirepass secret")
+    named = 'Users from before: "spy". Stored settings from before: "max-data-bytes".'
+    wait_until(lambda: named in (machine.directory / "log").read_text(), "the warning")
+    assert named in machine.cli("-a secret kv.status")
+    stop(node)
+    machine.start("--requirepass secret")
+    machine.await_reply("-a secret set k v", "OK")
+    assert "first_password" not in machine.cli("-a secret kv.status")

@@ -1,0 +1,26 @@
+// The users and stored settings that a node had when it got its first password.
+#pragma once
+
+#include <set>
+#include <string>
+
+#include "base/bytes.hpp"
+#include "kv/machine/state_machine.hpp"
+
+namespace kvcluster::frontend {
+
+inline constexpr BytesView kInheritedStateAdvice =
+    "Anybody who could connect may have created them. Check them with ACL LIST and CONFIG GET, and "
+    "undo those that you do not know. Then run CONFIG RESETSTAT on that node.";
+
+struct InheritedState {
+  // Omits the default user, and the settings that have their default value.
+  [[nodiscard]] static InheritedState of(const kv::StateMachine& state);
+  // Returns a sentence that names those that `state` still has, or an empty string.
+  [[nodiscard]] std::string describe(const kv::StateMachine& state) const;
+
+  std::set<Bytes> users;
+  std::set<Bytes> settings;
+};
+
+}  // namespace kvcluster::frontend
