@@ -46,7 +46,7 @@ Exit codes:
   4  the address or the data directory is in use by another process
   5  the disk is full; free some space and restart the node
   6  a request could not be interrupted; restart the node
-  A second SIGTERM or SIGINT stops the node immediately. Acknowledged writes remain durable.)";
+  During a stop, SIGINT ends the node immediately. Acknowledged writes remain durable.)";
 
 // Errors: kInvalidArgument.
 Result<std::int64_t> parse_size_flag(const Setting& setting, BytesView text) {

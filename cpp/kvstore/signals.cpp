@@ -43,9 +43,11 @@ void Signals::watch(std::function<void()> on_stop, std::function<void()> on_relo
         on_reload();
         continue;
       }
-      if (stopping) std::_Exit(kSignalExitBase + signal);
-      stopping = true;
-      on_stop();
+      if (!std::exchange(stopping, true)) {
+        on_stop();
+      } else if (signal == SIGINT) {
+        std::_Exit(kSignalExitBase + signal);
+      }
     }
   });
 }

@@ -1,7 +1,8 @@
 // Handles signals on a dedicated thread.
 //
-// The first SIGTERM or SIGINT starts a graceful shutdown, and the second exits immediately. SIGHUP
-// triggers a reload, for example after log rotation. Other signals that would terminate the
+// The first SIGTERM or SIGINT starts a graceful shutdown, and a later SIGINT exits immediately. As
+// in Redis, a later SIGTERM does nothing, because supervisors repeat it during the last dump.
+// SIGHUP triggers a reload, for example after log rotation. Other signals that would terminate the
 // process, such as SIGPIPE and SIGUSR1, are ignored.
 #pragma once
 
