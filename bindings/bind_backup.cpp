@@ -7,6 +7,7 @@
 #include "bindings.hpp"
 #include "casters.hpp"
 #include "errors.hpp"
+#include "kv/state/cluster_settings.hpp"
 #include "migrate/rdb_export.hpp"
 #include "node/directory_state.hpp"
 #include "server/logging/crash_reporter.hpp"
@@ -78,6 +79,25 @@ ExportSummary write_directory_rdb(const DirectoryState& self, WallMillis wall_ms
                                const py::gil_scoped_acquire locked;
                                sink(py::bytes(chunk.data(), chunk.size()));
                              });
+}
+
+py::dict stored_users(const DirectoryState& self) {
+  py::dict rules;
+  for (const auto& [name, user] : *value_or_throw(self.state())->users()) {
+    if (name != kv::kDefaultUser || kv::describe(user) != kv::describe(kv::default_user()))
+      rules[py::bytes(name)] = py::bytes(kv::describe(user));
+  }
+  return rules;
+}
+
+py::dict stored_settings(const DirectoryState& self) {
+  py::dict values;
+  const kv::Keyspace& keyspace = value_or_throw(self.state())->keyspace();
+  for (const kv::ClusterSetting& setting : kv::cluster_settings()) {
+    if (const auto value = keyspace.named().get(kv::Space::kSetting, setting.name))
+      values[py::str(setting.name)] = py::str(*value);
+  }
+  return values;
 }
 
 // Reading `data` without the GIL is safe: it is immutable, and the caller holds a reference.
@@ -171,6 +191,9 @@ void register_backup(py::module_& module) {
           "key_count",
           [](const DirectoryState& self) { return value_or_throw(self.state())->key_count(); },
           "Number of keys at the applied index.")
+      .def_property_readonly("users", &stored_users,
+                             "Rules of each ACL user, except for an unchanged default user.")
+      .def_property_readonly("settings", &stored_settings, "Values that CONFIG SET has stored.")
       .def(
           "replay",
           [](DirectoryState& self, const py::bytes& frames, Index index, WallMillis wall_ms) {

@@ -290,6 +290,14 @@ def restore(
             "be an RDB file or an append-only file.",
         ),
     ] = False,
+    discard_users: Annotated[
+        bool,
+        typer.Option(
+            "--discard-users",
+            help="With --replace and a file of Redis, do not keep the node's users and stored "
+            "settings.",
+        ),
+    ] = False,
     node: Annotated[
         int | None,
         typer.Option(
@@ -332,6 +340,8 @@ def restore(
             raise ValueError("--replace needs --data-dir instead of --dir")
         data_dir = (data_dir or _entry_point_data_dir()).absolute()
         node = node or _node_id(data_dir)
+    elif discard_users:
+        raise ValueError("--discard-users needs --replace")
     node = node or 1
     if data_dir is None and node != 1:
         raise ValueError("--id needs --data-dir")
@@ -341,7 +351,8 @@ def restore(
 
     target = data_dir or _first_data_dir(directory or DEFAULT_DIRECTORY)
     aside = unused_path(target.parent, "replaced")
-    from_file = restore_any if replace else admin.restore_backup
+    from_any = partial(restore_any, users_from=None if discard_users else target)
+    from_file = from_any if replace else admin.restore_backup
     from_archive = partial(admin.restore_archive, index=index, at=at)
     run: Callable[..., admin.BackupInfo | LoadedDirectory] = (
         from_archive if at or index or is_archive(file) else from_file
@@ -365,8 +376,12 @@ def restore(
         show.line(f"restored into {target}: {_describe(info)}")
         if not resume_ttls:
             show.note("Keys whose TTL has passed since then will expire. --resume-ttls keeps them.")
+        if replace:
+            show.line("The users and stored settings are now those of the backup.")
     else:
         show.line(f"restored into {target}: {format_count(info.keys, 'key')}")
+        show.line(f"Users kept: {', '.join(info.users) or 'none'}")
+        show.line(f"Stored settings kept: {', '.join(info.settings) or 'none'}")
         for warning in info.warnings:
             show.note(f"warning: {warning}")
     if replace:

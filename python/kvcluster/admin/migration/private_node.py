@@ -6,7 +6,7 @@ other keys exist, which is not true of a cluster that an import merges into.
 
 import secrets
 import time
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
@@ -34,21 +34,39 @@ class LoadedDirectory:
     keys: int
     data_bytes: int
     warnings: Sequence[str]
+    users: Sequence[str]
+    settings: Sequence[str]
 
 
 def build_directory(
-    source: Path, scratch: Path, node: int, progress: Progress, *, torn_end: bool
+    source: Path,
+    scratch: Path,
+    node: int,
+    progress: Progress,
+    *,
+    torn_end: bool,
+    users: Mapping[bytes, bytes] = {},
+    settings: Mapping[str, str] = {},
 ) -> LoadedDirectory:
     """Creates a data directory in `scratch`. Like a restored one, it has no members yet."""
     with _private_node(scratch / "node") as client:
         report = replay(client, find_files(source), progress, torn_end=torn_end)
         keys = sum(database["keys"] for database in client.info("keyspace").values())
         data_bytes = client.info("persistence")["data_bytes"]
+        for setting in settings.items():
+            client.execute_command("CONFIG", "SET", *setting)
+        _create_users(client, users)
     with new_directory(scratch / "data", node, 0) as restore:
         _state(scratch / "node").write_to(_counted(restore.feed, progress))
         restore.finish()
     omissions = [f"Metadata left out: {omission}" for omission in report.skipped_metadata]
-    return LoadedDirectory(scratch / "data", keys, data_bytes, [*report.warnings, *omissions])
+    warnings, names = [*report.warnings, *omissions], [n.decode(errors="replace") for n in users]
+    if 0 < (quota := int(settings.get("max-data-bytes") or 0)) < data_bytes:
+        warnings.append(
+            f"the data takes {data_bytes:,} bytes, but the stored maxmemory is {quota:,}. The node "
+            "evicts keys or refuses writes. To keep all keys, raise it, and restore again"
+        )
+    return LoadedDirectory(scratch / "data", keys, data_bytes, warnings, names, list(settings))
 
 
 def write_snapshot(
@@ -105,6 +123,15 @@ def _private_node(data_dir: Path) -> Iterator[Client]:
                     f"the temporary node in {data_dir} failed: {node.failed or error}"
                 ) from error
             raise
+
+
+def _create_users(client: Client, users: Mapping[bytes, bytes]) -> None:
+    # The default user comes last, because its rules may lock this client out.
+    for name in sorted(users, key=lambda name: name == b"default"):
+        rules = [b"reset", *users[name].split(b" ")]
+        if name == b"default" and b"nopass" in rules:  # It has that rule, but the node refuses it.
+            rules = [b"resetkeys", *(rule for rule in rules if rule not in (b"reset", b"nopass"))]
+        client.execute_command("ACL", "SETUSER", name, *rules)
 
 
 def _state(data_dir: Path) -> _core.backup.Directory:

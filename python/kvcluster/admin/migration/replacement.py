@@ -6,9 +6,10 @@ Redis's files move at the next start, because only the Redis entry point knows t
 
 import os
 from collections.abc import Iterator, Sequence
-from contextlib import ExitStack, contextmanager
+from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext
 from pathlib import Path
 
+from kvcluster import _core
 from kvcluster.admin.backup import open_backup
 from kvcluster.admin.encryption import prepend
 from kvcluster.admin.migration import handover
@@ -22,6 +23,8 @@ from kvcluster.admin.migration.redis_files import (
     sync,
 )
 from kvcluster.admin.migration.snapshot import Progress
+from kvcluster.admin.safe_path import check_no_links
+from kvcluster.errors import KvError
 from kvcluster.native.backup import READ_BYTES, BackupInfo, restore
 
 # An RDB file, or a command or annotation of an append-only file.
@@ -43,12 +46,12 @@ def replacing(data_dir: Path, aside: Path) -> Iterator[Path]:
     with ExitStack() as stack:
         stack.enter_context(handover.locked(directory, busy))
         handover.clean_up(data_dir)
-        if (data_dir / "LOCK").exists():
-            stack.enter_context(handover.locked(data_dir / "LOCK", busy))
-        stack.callback(handover.clean_up, data_dir)
+        with _stopped(data_dir, busy):  # The block takes this lock itself to read the users.
+            stack.callback(handover.clean_up, data_dir)
         scratch.mkdir(0o700)
         new = scratch / "new"
         yield new
+        stack.enter_context(_stopped(data_dir, busy))
         copy_password_history([data_dir], new)
         aside.mkdir(0o700, exist_ok=True)
         if data_dir.name == DATA_DIRECTORY:
@@ -64,6 +67,11 @@ def replacing(data_dir: Path, aside: Path) -> Iterator[Path]:
             sync(aside)
 
 
+def _stopped(data_dir: Path, busy: Exception) -> AbstractContextManager[None]:
+    lock = data_dir / "LOCK"
+    return handover.locked(lock, busy) if lock.exists() else nullcontext()
+
+
 def restore_any(
     source: str,
     data_dir: Path,
@@ -73,8 +81,12 @@ def restore_any(
     resume_ttls: bool,
     identities: Sequence[str],
     progress: Progress,
+    users_from: Path | None,
 ) -> BackupInfo | LoadedDirectory:
-    """Like `restore_backup`, but also accepts Redis's files. `data_dir` is from `replacing`."""
+    """Like `restore_backup`, but also accepts Redis's files. `data_dir` is from `replacing`.
+
+    Redis's files have no users or stored settings, so these come from the directory `users_from`.
+    """
     path, scratch = Path(source), data_dir.parent
     if path.suffix != ".manifest" and not any(path.glob("*.manifest")):
         with open_backup(source, identities, progress) as read_rest:
@@ -91,9 +103,29 @@ def restore_any(
                         copy.write(data)
     if min_revision or resume_ttls:
         raise ValueError("--min-revision and --resume-ttls need a backup, not a file of Redis")
-    loaded = build_directory(path, scratch, node, progress, torn_end=True)
+    users, settings = _read_users_and_settings(users_from)
+    loaded = build_directory(
+        path, scratch, node, progress, torn_end=True, users=users, settings=settings
+    )
     loaded.path.rename(data_dir)
     return loaded
+
+
+def _read_users_and_settings(old: Path | None) -> tuple[dict[bytes, bytes], dict[str, str]]:
+    if old is None or not any((old / name).exists() for name in ("identity", "CURRENT")):
+        return {}, {}
+    try:
+        check_no_links(old.resolve())  # Opening the directory writes its lock files.
+        state = _core.backup.Directory(str(old))
+        state.apply_log()
+        # The times of the last backup and archive describe the old cluster.
+        return state.users, {k: v for k, v in state.settings.items() if not k.startswith("last-")}
+    except (KvError, OSError) as error:
+        raise ValueError(
+            f"cannot read the users and stored settings in {old}: {error}. Nothing was changed. "
+            "To restore without them, add --discard-users. Only a configured password then "
+            "protects the node, until you repeat your ACL SETUSER and CONFIG SET commands"
+        ) from error
 
 
 def _check_replaceable(data_dir: Path) -> None:
