@@ -43,7 +43,13 @@ int report_exit(const Error& error) {
   if (error.code == ErrorCode::kInvalidArgument) code = ExitCode::kUsage;
   if (error.code == ErrorCode::kBusy) code = ExitCode::kCannotListen;
   if (error.code == ErrorCode::kDiskFull) code = ExitCode::kDiskFull;
-  return report_exit(code, "kvstore: " + error.message());
+  std::string line = "kvstore: " + error.message();
+  if (std::getenv("KVCLUSTER_IN_IMAGE") != nullptr && line.contains("`kvcluster ")) {
+    line +=
+        ". With Compose, run `docker compose stop SERVICE` first, and put "
+        "`docker compose run --rm SERVICE` before each command";
+  }
+  return report_exit(code, line);
 }
 
 // Each connection needs a file descriptor, and the soft limit is often only 1024.

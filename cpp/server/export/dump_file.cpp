@@ -5,6 +5,7 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <array>
 #include <fstream>
 #include <system_error>
@@ -81,9 +82,14 @@ Status DumpFile::create_link() const {
   if (!directory) return std::unexpected(directory.error());
   const auto names = (*directory)->list("");
   KV_TRY(names);
-  // Redis adds a file whenever it uses the directory.
-  if (names->size() != 1)
-    return fail(ErrorCode::kIo, (*directory)->path() + " must contain only the manifest");
+  // Redis changes the manifest whenever it uses it. Other servers may share the directory.
+  const Bytes manifest = fmt::format("file {} seq 1 type b\n", link.filename().string());
+  const auto is_manifest = [&](const std::string& name) {
+    return name.ends_with(".manifest") &&
+           storage::read_file(**directory, name, manifest.size() + 1) == manifest;
+  };
+  if (std::ranges::none_of(*names, is_manifest))
+    return fail(ErrorCode::kIo, "another program changed the manifest in " + (*directory)->path());
   std::error_code error;
   fs::create_hard_link(path, link, error);
   if (error) {

@@ -15,8 +15,9 @@ import pytest
 
 from kvcluster import Client, Node, admin
 from kvcluster.admin.migration import first_start
-from kvcluster.admin.migration.first_start import LoadFailed, load_redis_files
-from kvcluster.admin.migration.redis_files import LINK_NAME
+from kvcluster.admin.migration.first_start import load_redis_files
+from kvcluster.admin.migration.redis_files import LINK_NAME, RedisFiles
+from kvcluster.admin.migration.start_plan import LoadFailed, StartOptions
 from kvcluster.testing.waiting import wait_until
 from tests.py.support.redis_files import EMPTY_RDB, MODULE_RDB, resp
 
@@ -24,22 +25,29 @@ DUMP = b"REDIS0009\x00\x06source\x04dump" + EMPTY_RDB[9:]
 # Sends a signal to itself before the audit event whose name and path match the pattern.
 INTERRUPTED_LOAD = """
 import os, pathlib, re, sys
-from kvcluster.admin.migration.first_start import load_redis_files
+from kvcluster.admin.migration.first_start import RedisFiles, StartOptions, load_redis_files
 directory, number, pattern = pathlib.Path(sys.argv[1]), int(sys.argv[2]), [sys.argv[3]]
 def hook(event, args):
     if pattern and event.startswith("o") and re.search(pattern[0], f"{event} {args[:1]}"):
         pattern.clear()
         os.kill(os.getpid(), number)
 sys.addaudithook(hook)
-load_redis_files(directory, directory / "node", log=print)
+paths = (directory / name for name in ("", "node", "dump.rdb", "appendonly.aof", "appendonlydir"))
+load_redis_files(RedisFiles(*paths), StartOptions(), print)
 """
 
 
-def load(directory: Path, **options: Any) -> str:
+def load(
+    directory: Path,
+    dbfilename: str = "dump.rdb",
+    appendfilename: str = "appendonly.aof",
+    **options: Any,
+) -> str:
     lines: list[str] = []
-    load_redis_files(
-        directory, directory / "node", log=lambda *line: lines.append(" ".join(line)), **options
-    )
+    dump = directory / dbfilename if dbfilename else None
+    aof = directory / appendfilename, directory / "appendonlydir"
+    files = RedisFiles(directory, directory / "node", dump, *aof)
+    load_redis_files(files, StartOptions(**options), lambda *line: lines.append(" ".join(line)))
     return "\n".join(lines)
 
 
@@ -153,7 +161,7 @@ def test_an_empty_dbfilename_selects_no_dump(tmp_path: Path) -> None:
 def test_a_missing_manifest_is_explained(tmp_path: Path) -> None:
     write_aof(tmp_path)
     with pytest.raises(LoadFailed, match=r"other\.aof\.manifest is missing.*appendfilename"):
-        load(tmp_path, appendfilename="other.aof")
+        load(tmp_path, appendfilename="other.aof", appendonly=True)
 
 
 def test_a_manifest_without_the_data_directory_stops_a_single_node(tmp_path: Path) -> None:
@@ -325,7 +333,7 @@ def test_the_loaded_node_grows_to_three_and_then_loads_nothing(tmp_path: Path) -
         with Client([other.address], timeout=30) as survivor:
             assert survivor.get("source") == b"dump"
     write_dump(tmp_path, age=-100)
-    with pytest.raises(LoadFailed, match=r"newer data.*other nodes must start with empty"):
+    with pytest.raises(LoadFailed, match=r"(?s)newer data.*other nodes must start with empty"):
         load(tmp_path)
     write_dump(tmp_path)
     assert "warn Not loading" in load(tmp_path)

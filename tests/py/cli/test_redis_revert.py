@@ -7,6 +7,7 @@ import shutil
 import signal
 import sys
 import tempfile
+import time
 from collections.abc import Iterator
 from contextlib import ExitStack
 from pathlib import Path
@@ -14,7 +15,7 @@ from pathlib import Path
 import pytest
 
 from kvcluster.admin.migration.redis_files import LINK_NAME
-from tests.py.support.machine import COMMAND, IS_ROOT, Machine, stop
+from tests.py.support.machine import COMMAND, IS_ROOT, Machine, on_node, on_redis, stop
 from tests.py.support.processes import HANG_SECONDS
 from tests.py.support.redis_files import resp
 
@@ -47,27 +48,9 @@ def in_shell(machine: Machine, command: str) -> str:
     return machine.run("sh", "-c", f"{KVCLUSTER} {command}")
 
 
-def on_redis(machine: Machine, options: str, command: str) -> str | None:
-    """Runs Redis for one command. Returns None if it refuses to start."""
-    server = machine.spawn(["redis-server", *shlex.split(options)])
-    machine.wait_for(lambda: server.poll() or machine.cli("dbsize").isdigit(), "Redis")
-    if server.returncode:
-        return None
-    reply = machine.cli(command)
-    stop(server)
-    return reply
-
-
-def on_node(machine: Machine, options: str, command: str, **variables: str) -> str:
-    node = machine.start(options, **variables)
-    reply = machine.cli(command)
-    stop(node)
-    return reply
-
-
 def follow_advice(machine: Machine, options: str) -> None:
     assert machine.spawn([*COMMAND, *shlex.split(options)]).wait(HANG_SECONDS) == 3
-    (command,) = re.findall("`kvcluster (.*?)`", machine.log())
+    (command,) = re.findall("`docker compose run --rm redis kvcluster (.*?)`", machine.log())
     assert "restored into" in machine.kvcluster(command)
 
 
@@ -80,6 +63,7 @@ def test_swaps_in_both_directions_keep_every_write(machine: Machine, options: st
     assert on_node(machine, options, "incr n") == "2"
     assert on_redis(machine, options, "incr n") == "3"
     follow_advice(machine, options)
+    assert "Redis's data is newer" in machine.log()
     assert on_node(machine, options, "incr n") == "4"
     assert on_redis(machine, options, "incr n") == "5"
 
@@ -147,12 +131,65 @@ def test_file_of_redis_6_becomes_one_that_it_refuses(machine: Machine) -> None:
     assert on_redis(machine, f"{AOF} --appenddirname unused", "get n") is None
 
 
-def test_stop_leaves_a_changed_directory_alone(machine: Machine) -> None:
+def test_stop_leaves_a_changed_manifest_alone(machine: Machine) -> None:
     node = machine.start(AOF)
-    (machine.directory / "appendonlydir/other").touch()
+    with (machine.directory / "appendonlydir/appendonly.aof.manifest").open("a") as manifest:
+        manifest.write("file appendonly.aof.1.incr.aof seq 1 type i\n")
     stop(node)
     assert "only with `appendonly no`" in machine.log()
     assert not (machine.directory / "appendonlydir" / LINK_NAME).exists()
+
+
+def test_second_swap_can_keep_the_data_of_the_node(machine: Machine) -> None:
+    on_node(machine, CUSTOM, "incr n")
+    assert on_redis(machine, CUSTOM, "incr n") == "2"
+    assert machine.spawn([*COMMAND, *shlex.split(CUSTOM)]).wait(HANG_SECONDS) == 3
+    (command,) = re.findall("`docker compose run --rm redis (sh -c .*?)`", machine.log())
+    assert machine.run(*shlex.split(command)) == ""
+    assert on_node(machine, CUSTOM, "get n") == "1"
+    assert on_redis(machine, f"{CUSTOM} --dir . --appenddirname unused", "get n") == "2"
+
+
+def test_copied_dump_of_redis_is_not_called_newer(machine: Machine) -> None:
+    on_redis(machine, "--dbfilename saved", "incr n")
+    on_node(machine, "", "incr n")
+    for file in (machine.directory / "kvcluster/wal").iterdir():
+        os.utime(file, (time.time() + 10,) * 2)
+    shutil.copyfile(machine.directory / "saved", machine.directory / "dump.rdb")
+    os.utime(machine.directory / "dump.rdb", (time.time() + 20,) * 2)
+    assert machine.spawn(COMMAND).wait(HANG_SECONDS) == 3
+    assert "The node's data is newer" in machine.log()
+
+
+@pytest.mark.parametrize("options", ["", AOF])
+def test_files_of_another_server_are_left_alone(machine: Machine, options: str) -> None:
+    other = f"{AOF} --dbfilename dump.rdb.2 --appendfilename appendonly.aof.2"
+    on_redis(machine, other, "set n other")
+    before = {file: file.read_bytes() for file in machine.directory.rglob("*.2*")}
+    on_redis(machine, options, "incr n")
+    assert on_node(machine, options, "incr n") == "2"
+    assert on_redis(machine, options, "incr n") == "3"
+    follow_advice(machine, options)
+    assert on_node(machine, options, "incr n") == "4"
+    assert {file: file.read_bytes() for file in machine.directory.rglob("*.2*")} == before
+    assert on_redis(machine, other, "get n") == "other"
+
+
+def test_link_that_another_server_needs_stops_the_start(machine: Machine) -> None:
+    on_node(machine, AOF, "incr n")
+    on_redis(machine, AOF, "incr n")
+    start = [*COMMAND, *AOF.split(), "--appendfilename", "b", "--dbfilename", "b.rdb"]
+    assert machine.spawn(start).wait(HANG_SECONDS) == 3
+    assert "belongs to another server" in machine.log()
+    assert on_redis(machine, AOF, "get n") == "2"
+
+
+def test_repeated_sigterm_does_not_abort_the_last_dump(machine: Machine) -> None:
+    node = machine.start(AOF)
+    machine.cli("setrange big 20000000 x")
+    machine.wait_for(lambda: node.terminate() or node.poll() is not None, "the stop")
+    assert node.returncode == 0
+    assert on_redis(machine, AOF, "strlen big") == "20000001"
 
 
 def test_copied_volume_starts(machine: Machine) -> None:
@@ -211,6 +248,46 @@ def test_killed_restore_leaves_old_or_new_data(machine: Machine, name: str, expe
     assert machine.spawn(command).wait(HANG_SECONDS) == -signal.SIGKILL
     assert on_node(machine, AOF, "get k") == expected
     assert not list(machine.directory.glob("kvcluster.*"))
+
+
+@pytest.mark.parametrize("default", ["off", "resetkeys ~a resetchannels", "-@all >other"])
+def test_restored_dump_keeps_users_and_settings(machine: Machine, default: str) -> None:
+    app = "--user app --pass secret"
+    node = machine.start()
+    machine.cli("", "incr n\nconfig set maxmemory 1gb notify-keyspace-events KEA")
+    machine.cli("--rdb saved")
+    machine.cli("acl setuser app on >secret ~* &* +@all -flushall '(+get %R~a:*)'")
+    machine.cli(f"{app} acl setuser default {default}")
+    machine.cli(f"{app} incr n")
+    queries = "acl list\nconfig get maxmemory\nconfig get notify-keyspace-events"
+    before = machine.cli(app, queries)
+    assert all(text in before for text in ("user app on", "1073741824", "AKE"))
+    node.kill()
+    node.wait()
+    output = machine.kvcluster("restore saved --replace")
+    assert "Users kept: app, default\n" in output
+    assert "settings kept: max-data-bytes, notify-keyspace-events\n" in output
+    machine.start()
+    assert machine.cli("get n").startswith(("NOAUTH", "NOPERM"))
+    assert (machine.cli(f"{app} get n"), machine.cli(app, queries)) == ("1", before)
+
+
+def test_restore_warns_of_a_kept_quota_that_is_too_small(machine: Machine) -> None:
+    on_redis(machine, "--dbfilename saved", "set k v")
+    on_node(machine, "", "config set maxmemory 1")
+    assert "the stored maxmemory is 1." in machine.kvcluster("restore saved --replace")
+    assert on_node(machine, "", "get k") == "v"
+
+
+def test_unreadable_users_need_a_flag(machine: Machine) -> None:
+    on_node(machine, "", "acl setuser app")
+    (machine.directory / "kvcluster/identity").write_bytes(b"damaged")
+    assert machine.spawn(COMMAND).wait(HANG_SECONDS) == 3
+    before = set(machine.directory.iterdir())
+    assert "add --discard-users" in machine.kvcluster("restore dump.rdb --replace")
+    assert set(machine.directory.iterdir()) == before
+    assert "Users kept: none" in machine.kvcluster("restore dump.rdb --replace --discard-users")
+    assert on_node(machine, "", "acl users") == "default"
 
 
 def test_restore_moves_only_a_data_directory(machine: Machine) -> None:

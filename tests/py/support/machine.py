@@ -110,3 +110,21 @@ class Machine:
 def stop(node: subprocess.Popen[bytes]) -> None:
     node.terminate()
     assert node.wait(HANG_SECONDS) == 0
+
+
+def on_redis(machine: Machine, options: str, command: str) -> str | None:
+    """Runs Redis for one command. Returns None if it refuses to start."""
+    server = machine.spawn(["redis-server", *shlex.split(options)])
+    machine.wait_for(lambda: server.poll() or machine.cli("dbsize").isdigit(), "Redis")
+    if server.returncode:
+        return None
+    reply = machine.cli(command)
+    stop(server)
+    return reply
+
+
+def on_node(machine: Machine, options: str, command: str, **variables: str) -> str:
+    node = machine.start(options, **variables)
+    reply = machine.cli(command)
+    stop(node)
+    return reply

@@ -25,6 +25,7 @@ from kvcluster.admin.migration.redis_files import (
     replace_file,
     sync,
 )
+from kvcluster.admin.migration.start_plan import StartOptions
 
 Log: TypeAlias = Callable[[Literal["info", "warn"], str], object]
 """Receives a level and a message."""
@@ -90,7 +91,7 @@ def write_record(data_dir: Path, target: Path, stale: Versions, *, needs_dump: b
     replace_file(data_dir / RECORD, json.dumps(record).encode())
 
 
-def complete(files: RedisFiles, log: Log, *, appendonly: bool | None, dumps: bool) -> list[Path]:
+def complete(files: RedisFiles, options: StartOptions, log: Log) -> list[Path]:
     """Moves the recorded files aside. Returns the paths that are neither stale nor the node's."""
     if not (files.data_dir / RECORD).exists():
         return files.foreign()
@@ -105,9 +106,11 @@ def complete(files: RedisFiles, log: Log, *, appendonly: bool | None, dumps: boo
     old = {file for path in files.foreign() for file in files.foreign_files(path)}
     if files.dump and files.dump.is_file() and is_stale([files.dump]):
         old.add(files.dump)  # It may equal the new dump of an interrupted attempt.
-    dump = files.dump if dumps and record.get("needs_dump") else None
+    dump = files.dump if options.dumps and record.get("needs_dump") else None
     with _new_dump(dump, files.data_dir) if dump else nullcontext() as new_dump:
-        is_complete = _replace(files, sorted(old), target, new_dump, log, appendonly=appendonly)
+        is_complete = _replace(
+            files, sorted(old), target, new_dump, log, appendonly=options.appendonly
+        )
     if not is_complete:
         write_record(files.data_dir, target, record["files"], needs_dump=False)
         return []
@@ -128,7 +131,7 @@ def _new_dump(dump: Path, data_dir: Path) -> Iterator[Path]:
     from kvcluster import _core
     from kvcluster.errors import KvError
 
-    temporary = dump.with_name(f"{dump.name}.tmp")
+    temporary = data_dir / "dump.tmp"
     try:
         temporary.unlink(missing_ok=True)
         with temporary.open("xb") as file:
@@ -165,16 +168,20 @@ def _replace(
         for file in old:
             _keep(file, target / file.relative_to(files.directory))
         sync(files.directory)
+        if files.link in old:  # With the new manifest, Redis would load it without its increments.
+            files.link.unlink()
+            sync(files.aof_directory)
         if appendonly or (appendonly is None and had_aof):
             files.write_manifest()
             if files.single_aof in old:
                 replace_file(files.single_aof, SINGLE_AOF)
         for file in old:
-            if file == files.link or (file != files.dump and not files.is_own(file)):
+            if file not in (files.dump, files.link) and not files.is_own(file):
                 file.unlink()
                 sync(file.parent)
-        with suppress(OSError):  # It stays if it has the manifest.
-            files.aof_directory.rmdir()
+        if (target / files.aof_directory.name).exists():
+            with suppress(OSError):  # It stays if it has the manifest or other files.
+                files.aof_directory.rmdir()
         if files.dump and new_dump:
             new_dump.rename(files.dump)
             if appendonly:

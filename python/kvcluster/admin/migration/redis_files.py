@@ -5,9 +5,11 @@ node also leaves a manifest. The manifest never changes. Its only file is a hard
 which exists only while the dump is current. Without that file, Redis refuses to start.
 
 Files are recognized by their contents, because a copied volume has other times and inodes.
+Several servers can share a directory, so files of another `appendfilename` are left alone.
 """
 
 import os
+import re
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -45,21 +47,43 @@ class RedisFiles:
         return [path for path in paths if path and self.foreign_files(path)]
 
     def foreign_files(self, path: Path) -> list[Path]:
-        return [file for file in files_in(path) if not self.is_own(file)]
+        return [file for file in self.files_at(path) if not self.is_own(file)]
+
+    def files_at(self, path: Path) -> list[Path]:
+        """Like `files_in`, but leaves out the append-only files of other servers."""
+        if path != self.aof_directory:
+            return files_in(path)
+        name = re.escape(self.single_aof.name)
+        pattern = rf"{name}(\.manifest|\.\d+\.(base|incr)\.(rdb|aof))?|temp-{name}\.(manifest|incr)"
+        return [f for f in files_in(path) if f == self.link or re.fullmatch(pattern, f.name)]
+
+    def other_manifests(self) -> list[Path]:
+        own = self.files_at(self.aof_directory)
+        return [file for file in sorted(self.aof_directory.glob("*.manifest")) if file not in own]
+
+    def link_user(self) -> Path | None:
+        """Returns the manifest of another server that went back to Redis and needs the link."""
+        for file in self.other_manifests() if self.link.exists() else []:
+            is_unused = self.is_own(file) and self.is_own(self.link)  # appendfilename has changed.
+            if (
+                not is_unused
+                and os.access(file, os.R_OK)
+                and LINK_NAME.encode() in file.read_bytes()
+            ):
+                return file
+        return None
 
     def is_own(self, file: Path) -> bool:
         if file in (self.dump, self.link):
             return is_own_dump(file, self.data_dir)
         expected = MANIFEST if file.suffix == ".manifest" else SINGLE_AOF
-        return file.name == TEMPORARY or has_content(file, expected)
+        return has_content(file, expected)
 
     def write_manifest(self) -> None:
         """Requires: the directory has no data that is still needed."""
         if self.is_own(self.manifest):
             return
         self.aof_directory.mkdir(exist_ok=True)
-        for earlier in filter(self.is_own, self.aof_directory.glob("*.manifest")):
-            earlier.rename(self.manifest)  # appendfilename has changed.
         replace_file(self.manifest, MANIFEST)
         sync(self.directory)
 

@@ -12,8 +12,9 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 import kvcluster
-from kvcluster.admin.migration.first_start import LoadFailed, load_redis_files
-from kvcluster.admin.migration.redis_files import DATA_DIRECTORY, is_own_dump
+from kvcluster.admin.migration.first_start import load_redis_files
+from kvcluster.admin.migration.redis_files import DATA_DIRECTORY, RedisFiles, is_own_dump
+from kvcluster.admin.migration.start_plan import LoadFailed, StartOptions
 from kvcluster.cli.escaping import printable
 from kvcluster.cli.redis_server import addresses, volume
 from kvcluster.cli.redis_server.container import in_image, memory_file
@@ -38,6 +39,11 @@ Examples:
 _REDIS_VERSION = "7.4.0"  # As in INFO.
 _MAX_CONNECTIONS = 1_000_000  # The limit of --max-connections.
 _STOP_SIGNALS = (signal.SIGTERM, signal.SIGINT)
+_COMPOSE_RUN = "docker compose run --rm redis"
+_COMPOSE_ADVICE = (
+    "\nEnd the restarts first with `docker compose stop redis`, and use your service's name for "
+    f"`redis`. `{_COMPOSE_RUN} sh` opens a shell with these files"
+)
 _FILE_NAMES = {
     "dbfilename": "dump.rdb",
     "appendfilename": "appendonly.aof",
@@ -70,8 +76,9 @@ def main(arguments: Sequence[str]) -> None:
         message = str(error)
         if isinstance(error, OSError) and error.filename:
             message = f"{error.filename}: {error.strerror}"
-        for line in message.splitlines():
-            _log("error", line)
+        if in_image() and isinstance(error, LoadFailed):  # `exec` fails while it restarts.
+            message = re.sub("`(?=kvcluster |sh )", f"`{_COMPOSE_RUN} ", message) + _COMPOSE_ADVICE
+        _log("error", message)
         sys.exit(3 if isinstance(error, LoadFailed) else 2)
 
 
@@ -121,21 +128,23 @@ def _start(arguments: Sequence[str]) -> None:
     # Any other dump is moved aside and keeps its space.
     reusable = [*temporary, dump.name] if is_own_dump(dump, data_dir) else temporary
     flags |= _cache_flags(values, data_dir, [directory / name for name in reusable])
-    link = load_redis_files(
+    paths = RedisFiles(
         directory,
         data_dir,
-        log=_log,
+        dump if files["dbfilename"] else None,  # An empty name turns Redis's dump off.
+        directory / files["appendfilename"],
+        directory / files["appenddirname"],
+    )
+    options = StartOptions(
         appendonly=values["appendonly"] == "yes" if "appendonly" in values else None,
         dumps=is_persistent,
-        dbfilename=files["dbfilename"],
-        appendfilename=files["appendfilename"],
-        appenddirname=files["appenddirname"],
         aof_load_truncated=values.get("aof-load-truncated") != "no",
         maxmemory=int(flags.get("max-data-bytes", 0)),
         node=int(_variable("ID") or 1),
         in_cluster=_has_peers(),
         joins=bool(_variable("JOIN")),
     )
+    link = load_redis_files(paths, options, _log)
 
     flags |= {"data-dir": str(data_dir)} | _secret_flags(values.get("requirepass"), flags["host"])
     if files["dbfilename"]:
@@ -257,11 +266,12 @@ def _warn(message: str) -> None:
 
 
 def _log(level: str, message: str) -> None:
-    """Writes a line in the format of the node's log."""
+    """Writes each line in the format of the node's log."""
     time = f"{datetime.now(UTC):%Y-%m-%dT%H:%M:%S.%fZ}"
     level = "warning" if level == "warn" else level
-    if _variable("LOG_FORMAT") == "json":
-        line = json.dumps({"time": time, "level": level, "message": message})
-    else:
-        line = f"{time} {level:8} redis-server: {message}"
-    print(printable(line), file=sys.stderr, flush=True)
+    for text in message.splitlines():
+        if _variable("LOG_FORMAT") == "json":
+            line = json.dumps({"time": time, "level": level, "message": text})
+        else:
+            line = f"{time} {level:8} redis-server: {text}"
+        print(printable(line), file=sys.stderr, flush=True)

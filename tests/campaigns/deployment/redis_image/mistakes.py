@@ -42,8 +42,8 @@ def _follow_advice(app: Project) -> None:
     """The node must exit and name one command, after which it has the data of Redis's files."""
     app.use(ONE_NODE)
     log = _expect_exit(app, "its own data")
-    [command] = set(re.findall(r"kvcluster restore \S+ --replace --data-dir [\w/]+", log))
-    app.shell(f"docker compose run --rm redis {command}")
+    [command] = set(re.findall("`(docker compose run --rm redis kvcluster restore .*?)`", log))
+    app.shell(command)
     start_node(app)
 
 
