@@ -15,6 +15,7 @@ from pathlib import Path
 import pytest
 
 from kvcluster.admin.migration.redis_files import LINK_NAME
+from kvcluster.testing.waiting import wait_until
 from tests.py.support.machine import COMMAND, IS_ROOT, Machine, on_node, on_redis, stop
 from tests.py.support.processes import HANG_SECONDS
 from tests.py.support.redis_files import resp
@@ -187,7 +188,12 @@ def test_link_that_another_server_needs_stops_the_start(machine: Machine) -> Non
 def test_repeated_sigterm_does_not_abort_the_last_dump(machine: Machine) -> None:
     node = machine.start(AOF)
     machine.cli("setrange big 20000000 x")
-    machine.wait_for(lambda: node.terminate() or node.poll() is not None, "the stop")
+
+    def has_stopped() -> bool:
+        node.terminate()
+        return node.poll() is not None
+
+    wait_until(has_stopped, "the stop", timeout=HANG_SECONDS, interval=0.001)
     assert node.returncode == 0
     assert on_redis(machine, AOF, "strlen big") == "20000001"
 
@@ -280,9 +286,12 @@ def test_restore_warns_of_a_kept_quota_that_is_too_small(machine: Machine) -> No
 
 
 def test_unreadable_users_need_a_flag(machine: Machine) -> None:
+    on_redis(machine, "", "set k v")  # After a load, the log cannot replace the checkpoint.
     on_node(machine, "", "acl setuser app")
-    (machine.directory / "kvcluster/identity").write_bytes(b"damaged")
+    for file in machine.directory.glob("kvcluster/checkpoint-*/data.mdb"):
+        file.write_bytes(b"damaged")
     assert machine.spawn(COMMAND).wait(HANG_SECONDS) == 3
+    assert "`docker compose run --rm SERVICE` before each command" in machine.log()
     before = set(machine.directory.iterdir())
     assert "add --discard-users" in machine.kvcluster("restore dump.rdb --replace")
     assert set(machine.directory.iterdir()) == before
