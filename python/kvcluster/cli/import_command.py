@@ -42,7 +42,9 @@ def import_(
     dry_run: Annotated[
         bool,
         typer.Option(
-            "--dry-run", help="Check the source without a cluster. Exit with 1 if keys do not fit."
+            "--dry-run",
+            help="Check the source without a cluster. Exit with 1 if keys do not fit, or if the "
+            "server has served commands that kvcluster lacks.",
         ),
     ] = False,
     merge: Annotated[
@@ -90,12 +92,16 @@ def import_(
         raise ValueError("--follow and the --source options need a URL such as redis://old:6379")
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     if dry_run:
+        lacks_commands = server is not None and _show_usage(server)
         with ProgressDisplay() as progress:
             if server:
                 report = admin.check_redis(server, databases=selected, progress=progress)
             else:
                 report = admin.check_file(source, databases=selected, progress=progress)
         _show_check(report, skip_unsupported=skip_unsupported)
+        if lacks_commands and not skip_unsupported:
+            show.line("Stop using the missing commands, or accept them with --skip-unsupported")
+            raise typer.Exit(Exit.FAILED)
         return
     started = time.monotonic()
     with _connect(connection, timeout) as client, ProgressDisplay() as progress:
@@ -219,6 +225,22 @@ def _finish(connection: ConnectionOptions) -> None:
     show.line(f"Import finished at offset {position.offset} of the source")
     if record.state == "lapsed":
         show.note("Warning: the importer last ran more than an hour ago")
+
+
+def _show_usage(server: admin.RedisSource) -> bool:
+    """Returns whether commands are missing."""
+    from kvcluster.admin.migration.source_usage import read_usage  # Loads the native module.
+
+    usage = read_usage(server)
+    if usage.missing is None:
+        show.note(f"Warning: commands and modules were not checked, because {server} refused INFO")
+    elif not usage.missing:
+        show.line(f"No command is missing that {server} has served since its start or RESETSTAT")
+    for name, calls in (usage.missing or {}).items():
+        show.line(f"Missing command: {name} ({format_count(calls, 'call')})")
+    if usage.modules:
+        show.line(f"The source has modules, which kvcluster lacks: {', '.join(usage.modules)}")
+    return bool(usage.missing)
 
 
 def _show_check(report: admin.RdbReport, *, skip_unsupported: bool) -> None:

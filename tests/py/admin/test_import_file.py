@@ -12,6 +12,8 @@ import redis
 
 from kvcluster import Client, LocalCluster, admin
 from kvcluster.admin.migration.snapshot import Progress
+from kvcluster.admin.migration.source import Link
+from kvcluster.admin.migration.source_usage import read_usage
 from kvcluster.admin.migration.writer import Batch, BatchWriter, encode
 from kvcluster.cli import progress
 from kvcluster.client.sync import Pipeline
@@ -276,6 +278,42 @@ def test_dry_run_lists_what_does_not_fit_without_a_cluster(source: Source) -> No
     assert "1 key can be imported" in output
     assert "database 16 (the highest is 15): 'key:" in output
     assert "and 2 more" in output
+
+
+def test_dry_run_names_served_commands_that_are_missing(source: Source) -> None:
+    source.run("CONFIG", "SET", "repl-diskless-sync-delay", 0)
+    url = f"redis://127.0.0.1:{source.port}"
+    for command in ("SET k v", "OBJECT ENCODING k", "DEBUG SLEEP 0", "REPLICAOF NO ONE"):
+        source.run(*command.split())
+    code, output = run_import(url, "--dry-run")
+    assert (code, "No command is missing" in output) == (0, True), output
+    for command in ("OBJECT IDLETIME k", "OBJECT IDLETIME k", "LOLWUT"):
+        source.run(*command.split())
+    code, output = run_import(url, "--dry-run")
+    assert code == 1
+    assert [line for line in output.splitlines() if line.startswith("Missing")] == [
+        "Missing command: LOLWUT (1 call)",
+        "Missing command: OBJECT IDLETIME (2 calls)",
+    ]
+    assert run_import(url, "--dry-run", "--skip-unsupported")[0] == 0
+    source.run("ACL", "SETUSER", "default", "-info", "-module")
+    code, output = run_import(url, "--dry-run")
+    assert (code, "were not checked" in output, "1 key can be" in output) == (0, True, True)
+
+
+def test_usage_covers_modules_and_every_command_of_redis(
+    source: Source, repository: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    names = [name.decode() for name in source.run("COMMAND LIST")] + ["JSON.SET"]
+    reports = {
+        b"commandstats": "#\r\n" + "".join(f"cmdstat_{n}:calls=1,usec=1\r\n" for n in names),
+        b"modules": "# Modules\r\nmodule:name=ReJSON,ver=20609,api=1\r\n",
+    }
+    monkeypatch.setattr(Link, "report", lambda _, section: reports[section])
+    usage = read_usage(admin.RedisSource("127.0.0.1", source.port))
+    assert usage.modules == ["ReJSON"]
+    documented = (repository / "docs/reference/differences.md").read_text()
+    assert [name for name in usage.missing or {} if f"`{name}`" not in documented] == ["JSON.SET"]
 
 
 def test_command_imports_from_a_pipe(

@@ -49,7 +49,7 @@ def build_directory(
     settings: Mapping[str, str] = {},
 ) -> LoadedDirectory:
     """Creates a data directory in `scratch`. Like a restored one, it has no members yet."""
-    with _private_node(scratch / "node") as client:
+    with private_node(scratch / "node") as client:
         report = replay(client, find_files(source), progress, torn_end=torn_end)
         keys = sum(database["keys"] for database in client.info("keyspace").values())
         data_bytes = client.info("persistence")["data_bytes"]
@@ -79,7 +79,7 @@ def write_snapshot(
 ) -> RdbReport:
     """Writes the result of append-only files as an RDB file. Returns the report of `replay`."""
     with TemporaryDirectory(prefix="kvcluster-import-") as scratch:
-        with _private_node(Path(scratch)) as client:
+        with private_node(Path(scratch)) as client:
             report = replay(
                 client, paths, progress, databases=databases, skip_unsupported=skip_unsupported
             )
@@ -90,7 +90,7 @@ def write_snapshot(
 
 
 @contextmanager
-def _private_node(data_dir: Path) -> Iterator[Client]:
+def private_node(data_dir: Path) -> Iterator[Client]:
     password = secrets.token_hex(32)
     # An abstract Unix socket needs neither a TCP port nor a file system that supports sockets.
     path = f"\0kvcluster-{secrets.token_hex(16)}"

@@ -16,7 +16,7 @@ POLL_SECONDS = 0.05
 _CONNECT_SECONDS = 10.0
 _RECONNECT_SECONDS = 0.2
 _MAX_READ_BYTES = 1 << 20
-_MAX_REPLY_BYTES = 1 << 16
+_MAX_REPLY_BYTES = 1 << 20  # INFO commandstats has about 100 bytes for each command.
 _TRANSIENT_ERRORS = (b"-LOADING", b"-NOMASTERLINK", b"-MASTERDOWN", b"-BUSY", b"-ERR max number")
 
 
@@ -146,6 +146,10 @@ class Link:
     def info(self, section: bytes) -> dict[bytes, bytes]:
         """Returns the fields of an INFO section, or none if the permission is missing."""
         return dict(re.findall(rb"^(\w+):(\S+)", self._call(b"INFO", section), re.MULTILINE))
+
+    def report(self, section: bytes) -> str:
+        """Returns the text of an INFO section, or the error."""
+        return self._call(b"INFO", section).decode(errors="replace")
 
     def snapshot(self) -> tuple[int | None, Iterator[bytes]]:
         """Returns the snapshot's size, which is unknown in a diskless transfer, and its chunks."""

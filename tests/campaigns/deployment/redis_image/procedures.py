@@ -106,6 +106,7 @@ def reverted_without_appendonly(app: Project) -> None:
 
 def exported(app: Project) -> None:
     app.start_redis()
+    assert "No command is missing" in app.follow("Check your Redis", 0)
     swap(app)
     app.write()
     app.shell(f"{CLI} hexpire hash 86400 fields 1 1")  # Redis 7.0 cannot read the node's dump.
