@@ -54,9 +54,10 @@ void memory_section(const Parts& parts, const NodeStatus& status, std::string& o
   add_size("used_memory_peak", report.peak);
   add_size("used_memory_lua", report.scripts);
   add_size("used_memory_vm_total", report.scripts);
+  const kv::StateMachine* const state = parts.view.state();
+  add_size("used_memory_scripts", state == nullptr ? 0 : state->keyspace().sizes().scripts);
   add_size("total_system_memory", report.usage.system_memory_bytes);
   add_size("maxmemory", status.storage.max_data_bytes);
-  const kv::StateMachine* const state = parts.view.state();
   kv::EvictionSettings eviction{.policy = parts.view.options().maxmemory_policy};
   if (state != nullptr) eviction = kv::eviction_settings(state->keyspace(), eviction);
   out += fmt::format("maxmemory_policy:{}\r\n", eviction.policy);

@@ -82,6 +82,15 @@ def test_memory_stats(leader: redis.Redis) -> None:
     assert 0 < stats["lua.caches"] < stats["total.allocated"] <= stats["peak.allocated"]
 
 
+def test_memory_section_counts_stored_scripts(leader: redis.Redis) -> None:
+    leader.script_flush()
+    before = leader.info("memory")["used_memory_scripts"]
+    leader.script_load("return 1 --" + "x" * 100_000)
+    assert 100_000 < leader.info("memory")["used_memory_scripts"] - before < 101_000
+    leader.script_flush()
+    assert leader.info("memory")["used_memory_scripts"] == before
+
+
 def test_save_on_follower_includes_earlier_writes(shared_cluster: LocalCluster) -> None:
     with connect(shared_cluster, shared_cluster.wait_for_leader() % 3 + 1) as client:
         client.pipeline(transaction=False).set("k", 1).save().execute()
