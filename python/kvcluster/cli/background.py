@@ -5,7 +5,7 @@ import os
 import shutil
 import signal
 from collections.abc import Iterator, Sequence
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -22,7 +22,7 @@ from kvcluster.cli.background_state import (
 from kvcluster.cli.node_connection import NodeConnection
 from kvcluster.cli.polling import poll
 from kvcluster.cli.survey import NodeReport, Surveyor
-from kvcluster.client.directory import DEFAULT_PORT, parse_address
+from kvcluster.client.directory import DEFAULT_PORT, HTTP_PORT_OFFSET, parse_address
 from kvcluster.client.replies import NodeStatus, node_status
 from kvcluster.client.sync import Client
 from kvcluster.errors import CommandError, KvError, NodeFailed, Timeout, Unavailable
@@ -35,6 +35,7 @@ from kvcluster.text import wording
 DEFAULT_DIRECTORY = Path("data/cluster")
 _DEFAULT_SIZE = 3
 _STOP_TIMEOUT_SECONDS = 15.0
+_FIRST_EPHEMERAL_PORT = 32768  # Linux's default.
 
 
 class BackgroundCluster:
@@ -169,6 +170,12 @@ class BackgroundCluster:
             )
         return [node.address for node in nodes if include_stopped or node.running]
 
+    def status_pages(self) -> list[str]:
+        """Returns the URLs of the running nodes' status pages."""
+        logs = [read_log(node.log) for node in self.nodes if node.running]
+        ports = [[e.fields["http"] for e in log if e.name == "listening"][-1:] for log in logs]
+        return [f"http://127.0.0.1:{port}/" for last in ports for port in last if port]
+
     @contextmanager
     def _lock(self) -> Iterator[None]:
         """Creates and checks the directory, and excludes other calls of `up` and `down`."""
@@ -252,6 +259,7 @@ class BackgroundCluster:
                 **({"cluster-enabled": True} if settings.cluster_enabled else {}),
                 "priority": settings.priority[node.id - 1],
                 "log-format": "json",
+                "http-port": _http_port(node.port),
             },
         )
         node.log.touch(mode=0o600)
@@ -313,6 +321,15 @@ def _reserve(port: int, reservations: ExitStack) -> int:
         ) from error
     reservations.callback(reserved.release)
     return reserved.number
+
+
+def _http_port(port: int) -> int:
+    """Returns the usual HTTP port, or 0 (any) if another program has it or may be given it."""
+    if (usual := port + HTTP_PORT_OFFSET) < _FIRST_EPHEMERAL_PORT:
+        with suppress(OSError):
+            ReservedPort(usual).release()
+            return usual
+    return 0
 
 
 def _roll_back(started: Sequence[NodeProcess], new_files: Sequence[Path]) -> str:

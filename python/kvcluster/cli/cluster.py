@@ -82,6 +82,8 @@ def up(
     show.console().print(render(cluster.surveyor().survey(), title=str(cluster.directory)))
     if os.environ.get(NODES_VARIABLE):
         show.note(f"warning: {NODES_VARIABLE} is set. To use this cluster, add --dir {directory}")
+    if pages := cluster.status_pages():
+        show.line(f"status pages: {' '.join(pages)}")
     port = cluster.nodes[0].port
     show.line(f"try: kvcluster put greeting hello; redis-cli -p {port} get greeting")
 

@@ -9,6 +9,7 @@ import sys
 from collections.abc import Iterator
 from importlib.metadata import version
 from pathlib import Path
+from urllib.request import urlopen
 
 import pytest
 
@@ -58,6 +59,16 @@ def test_cluster_lifecycle(shell: Shell) -> None:
     assert down.stdout == "stopped nodes 1, 2 and 3\n"
     assert shell.run("down").stdout == "no node was running\n"
     assert shell.run("status").returncode == 1
+
+
+def test_up_prints_the_status_pages_also_after_a_restart(shell: Shell) -> None:
+    for _ in range(2):
+        pages = re.findall(r"http://\S+", shell.run("up", "--port", "0").stdout)
+        assert len(pages) == 3
+        for node, page in enumerate(pages, 1):
+            with urlopen(page + "status", timeout=30) as response:
+                assert json.load(response)["id"] == node
+        shell.run("down")
 
 
 def test_status_table_fits_80_columns(shell: Shell) -> None:
