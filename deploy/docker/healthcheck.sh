@@ -1,93 +1,54 @@
 #!/bin/bash
 # Succeeds if the node in this container is alive and belongs to a cluster. It needs no leader.
 
-# answers <host> <port> <request> <pattern of the first line of the reply>
-answers() {
-  local reply
-  { printf '%b' "$3" >&0 && read -r -t 2 reply && [[ $reply =~ $4 ]]; } 2>/dev/null <>"/dev/tcp/$1/$2"
+# ask <host> <port> <request> <options of read>
+ask() {
+  { printf '%b' "$3" >&0 && read -r -t 2 "${@:4}" reply; } 2>/dev/null <>"/dev/tcp/$1/$2"
 }
 
 # Bash cannot open a Unix socket. Root cannot either if the container lacks CAP_DAC_OVERRIDE.
-socket_answers() {
-  local ping=(timeout 2 redis-cli -s "$1" ping)
-  [[ -w $1 ]] || ping=(setpriv --reuid="$(stat -c %u "$1")" "${ping[@]}")
-  "${ping[@]}"
-} &>/dev/null
-
-# Prints an address to dial for each item of a list such as "* -::*". "::" may have only IPv4.
-local_hosts() {
-  local host hosts
-  IFS=', ' read -ra hosts <<<"$1"
-  for host in "${hosts[@]#-}"; do
-    case $host in
-      '*' | 0.0.0.0) echo 127.0.0.1 ;;
-      '::*') echo ::1 ;;
-      ::) echo ::1 127.0.0.1 ;;
-      *) echo "$host" ;;
-    esac
-  done
-}
-
-# Prints the value of a flag that the running kvstore was given as --name=value.
-flag() {
-  local file words
-  for file in /proc/[0-9]*/cmdline; do
-    mapfile -d '' words 2>/dev/null <"$file" || continue
-    [[ ${words[0]##*/} == kvstore ]] || continue
-    # Containers may share their process IDs, but never their mounts.
-    [[ $(<"${file%/*}/mountinfo") == "$(</proc/self/mountinfo)" ]] || continue
-    printf '%s\n' "${words[@]}" | sed -n "s/^--$1=//p"
-    return
-  done
-}
-
-fail_as_waiting() {
-  echo "The node waits to join or form a cluster. Its log says why"
-  exit 1
-}
-
-# Prints the cluster ID of a data directory, which is zero at first (docs/internals/format.md).
-cluster_id() {
-  local read=(od -An -tx1 -j36 -N16 "$1/identity")
-  # Root cannot read the file if the container lacks CAP_DAC_OVERRIDE.
-  "${read[@]}" || setpriv --reuid="$(stat -c %u "$1")" "${read[@]}"
+ask_socket() {
+  local cli=(env -u REDISCLI_AUTH timeout 2 redis-cli -s "$1" kv.phase)
+  [[ -w $1 ]] || cli=(setpriv --reuid="$(stat -c %u "$1")" "${cli[@]}")
+  reply=$("${cli[@]}")
 } 2>/dev/null
 
-directory=$(flag data-dir)
-if [[ -e ${directory:-$KVSTORE_DATA_DIR}/FENCED ]]; then
-  echo "The node serves nothing, because another cluster counts it as a member. See its log"
+# Any other reply, such as an error about too many clients, shows that the node is alive.
+judge() {
+  case $1 in
+    *bootstrapping*) echo "The node waits to join or form a cluster. Its log says why" ;;
+    *fenced*) echo "The node serves nothing: another cluster counts it as a member. See its log" ;;
+    *) exit 0 ;;
+  esac
   exit 1
-fi
+}
 
-# redis-server opens no HTTP port by default, and passes its address to kvstore in flags.
-# An error such as NOAUTH also shows that the node is alive. A TLS port sends one in plaintext.
-bind=$(flag host) socket=
-if [[ -z $KVSTORE_HTTP_PORT ]] && port=$(flag port) && [[ -n $port ]]; then
-  [[ $(cluster_id "$directory") =~ ^[0\ ]+$ ]] && fail_as_waiting
-  if [[ $(flag no-plain-port) ]]; then
-    port=$(flag tls-port)
-    [[ $port ]] || socket=$(flag unixsocket)
-  fi
-  if [[ $socket ]]; then
-    socket_answers "$socket" && exit 0
-    echo "The node did not answer PING on $socket"
-    exit 1
-  fi
-  for host in $(local_hosts "${bind:-127.0.0.1}"); do
-    answers "$host" "$port" 'PING\r\n' '^[-+]' && exit 0
-  done
-  echo "The node did not answer PING on port $port"
-  exit 1
-fi
+# redis-server opens no HTTP port by default, and leaves its address here (see listeners.py).
+# The files of servers that have exited stay.
+shopt -s nullglob
+device=$(stat -c %d /) hosts=
+for directory in "${TMPDIR:-/dev/shm}" /dev/shm /tmp; do
+  files=("$directory/kvcluster-$device"-*.address)
+  ((${#files[@]})) && break
+done
 
-# /healthz accepts plain HTTP even if the node requires TLS.
+for file in "${files[@]}"; do
+  read -r host port socket <"$file"
+  hosts+=" $host"
+  [[ $KVSTORE_HTTP_PORT ]] && continue
+  if [[ $socket ]]; then ask_socket "$socket"; else ask "$host" "$port" 'KV.PHASE\r\n'; fi &&
+    judge "$reply"
+  echo "The node is starting, or did not answer on ${socket:-port $port}"
+done
+[[ $hosts && -z $KVSTORE_HTTP_PORT ]] && exit 1
+
+# /readyz accepts plain HTTP even if the node requires TLS.
 # The node may listen on only one of the container's addresses.
 port=${KVSTORE_HTTP_PORT:-9101}
-for host in 127.0.0.1 ::1 $(local_hosts "$bind") $(hostname --all-ip-addresses); do
-  answers "$host" "$port" 'GET /healthz HTTP/1.0\r\n\r\n' '^HTTP/1.. 200 ' || continue
-  { printf 'GET /readyz HTTP/1.0\r\n\r\n' >&0 && read -r -d '' -t 1 reason; } <>"/dev/tcp/$host/$port"
-  [[ $reason == *bootstrapping* ]] && fail_as_waiting
-  exit 0
+for host in $hosts 127.0.0.1 ::1 $(hostname --all-ip-addresses); do
+  reply=
+  ask "$host" "$port" 'GET /readyz HTTP/1.0\r\n\r\n' -d ''
+  [[ $reply =~ ^HTTP/1...(200|503) ]] && judge "$reply"
 done
-echo "The node is starting, or /healthz did not return 200 on port $port (KVSTORE_HTTP_PORT)"
+echo "The node is starting, or did not answer on port $port (KVSTORE_HTTP_PORT)"
 exit 1

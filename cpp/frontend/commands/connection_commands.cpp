@@ -158,6 +158,10 @@ Reply run_minindex(const CommandCall& call) {
   return Reply::ok();
 }
 
+Reply run_phase(const CommandCall& call) {
+  return Reply::simple(Bytes(to_string(call.view.phase())));
+}
+
 Reply run_reset(const CommandCall& call, AccessControl& access, Listeners& listeners,
                 Presence& presence) {
   ClientState& client = call.client;
@@ -190,6 +194,8 @@ constexpr LocalFamily kConnectionCommands = {
     {"kv.minindex", "index", kFast | kConnection, "kvcluster",
      "Makes this connection's READONLY reads wait until an index is applied.",
      handler<run_minindex>},
+    {"kv.phase", "", kFast | kNoAuth | kConnection, "kvcluster",
+     "Returns the phase of this node, such as serving, for a health check.", handler<run_phase>},
     {"ping", "[message]", kFast | kNoLoading, "connection", "Returns PONG, or the given message.",
      handler<run_ping>, kQueue},
     {"quit", "", kFast | kNoAuth | kVariadic, "connection", "Closes the connection.",

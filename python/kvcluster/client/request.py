@@ -57,7 +57,7 @@ _KINDS = {
     **_each(Kind(takes_session=True, is_slow=True), "EVAL_RO EVALSHA_RO FCALL_RO KEYS LCS SORT_RO"),
     **_each(Kind(writes=True, takes_session=True, is_script=True), "EVAL EVALSHA FCALL"),
     **_each(Kind(writes=True, has_session=True), "KV.ONCE"),
-    **_each(Kind(is_local=True, any_node=True), "KV.HASH KV.HELLO KV.STATUS KV.WHY"),
+    **_each(Kind(is_local=True, any_node=True), "KV.HASH KV.HELLO KV.PHASE KV.STATUS KV.WHY"),
     **_each(Kind(is_local=True, sets_state=True), "AUTH CLIENT|SETNAME RESET SELECT"),
     **_each(Kind(is_local=True), "BGSAVE LASTSAVE MEMORY|STATS MODULE PSYNC REPLCONF SAVE SYNC"),
     **_each(

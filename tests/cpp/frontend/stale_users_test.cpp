@@ -184,13 +184,13 @@ TEST_F(StaleUsers, GrantsAreRecognizedAndRevocationsAreNeverMissed) {
 // A new local command must either fail here, or be listed as one that uses the node's own users.
 TEST_F(StaleUsers, EveryLocalCommandFailsAfterRevocationOrIsListed) {
   const std::set<BytesView> uses_own_users = {
-      "asking",     "client",      "cluster",      "command",     "discard",  "echo",
-      "exec",       "hello",       "info",         "kv.minindex", "kv.nodes", "kv.status",
-      "kv.unwatch", "kv.why",      "lastsave",     "latency",     "module",   "multi",
-      "ping",       "pubsub",      "punsubscribe", "quit",        "readonly", "readwrite",
-      "reset",      "role",        "select",       "sentinel",    "slowlog",  "sunsubscribe",
-      "time",       "unsubscribe", "unwatch",      "wait",        "waitaof",  "psync",
-      "replconf",   "kv.hello"};
+      "asking",       "client",     "cluster",     "command",      "discard",  "echo",
+      "exec",         "hello",      "info",        "kv.minindex",  "kv.nodes", "kv.status",
+      "kv.phase",     "kv.unwatch", "kv.why",      "lastsave",     "latency",  "module",
+      "multi",        "ping",       "pubsub",      "punsubscribe", "quit",     "readonly",
+      "readwrite",    "reset",      "role",        "select",       "sentinel", "slowlog",
+      "sunsubscribe", "time",       "unsubscribe", "unwatch",      "wait",     "waitaof",
+      "psync",        "replconf",   "kv.hello"};
   const std::vector<Argv> with_subcommands = {{"acl", "setuser", "bob", "+@all"},
                                               {"acl", "deluser", "eve"},
                                               {"acl", "dryrun", "bob", "get", "k"},

@@ -126,11 +126,14 @@ def test_node_that_waits_to_join_is_neither_healthy_nor_newer_than_redis(
     stop(node)
     write_with_redis(machine, "v")
     os.utime(machine.directory / "dump.rdb", (0, 0))
-    machine.start(LOGIN, **http)
+    node = machine.start(LOGIN, **http)
     assert machine.cli("-a x get k") == "v"
     assert is_healthy()
-    (machine.directory / "kvcluster/FENCED").touch()
+    stop(node)
+    (machine.directory / "kvcluster/FENCED").write_text(f"{REMOTE}:6380")
+    machine.start(LOGIN, **http)
     assert not is_healthy()
+    assert "The node serves nothing" in machine.log()
 
 
 def test_three_nodes_first_stop_with_advice_that_works(machine: Machine) -> None:

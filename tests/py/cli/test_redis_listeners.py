@@ -29,7 +29,6 @@ def machine(monkeypatch: pytest.MonkeyPatch) -> Iterator[Machine]:
     with ExitStack() as cleanup:
         directory = Path(cleanup.enter_context(tempfile.TemporaryDirectory()))
         monkeypatch.setenv("KVCLUSTER_IN_IMAGE", "1")
-        monkeypatch.setenv("TMPDIR", str(directory))
         Authority(directory).issue("node", hosts=[REMOTE])
         yield Machine(directory, cleanup)
 
@@ -192,6 +191,21 @@ def test_health_check_and_commands_follow(machine: Machine, repository: Path, op
     assert machine.spawn(check).wait(HANG_SECONDS) == 1
 
 
+@pytest.mark.parametrize(
+    ("options", "variables"),
+    [
+        (f"--port 0 {TLS}", {}),
+        ("", {"KVSTORE_TLS_CERT_FILE": "node.pem", "KVSTORE_TLS_KEY_FILE": "node.key"}),
+    ],
+)
+def test_health_check_sees_a_waiting_node_that_requires_tls(
+    machine: Machine, repository: Path, options: str, variables: dict[str, str]
+) -> None:
+    peer = {"KVSTORE_PEER_SECRET_FILE": machine.secret("peer", 0o600), "KVSTORE_ADVERTISE": REMOTE}
+    machine.start(f"{options} --requirepass x", KVSTORE_JOIN=f"{REMOTE}:1", **peer, **variables)
+    assert "waits to join" in machine.run(str(repository / "deploy/docker/healthcheck.sh"))
+
+
 def test_node_with_only_a_socket_grows_through_tls_ports(machine: Machine) -> None:
     node = machine.start(SOCKET)
     assert machine.cli("-s socket set k v") == "OK"
@@ -199,7 +213,7 @@ def test_node_with_only_a_socket_grows_through_tls_ports(machine: Machine) -> No
     peer = {"KVSTORE_PEER_SECRET_FILE": machine.secret("peer", 0o600), "KVSTORE_ADVERTISE": REMOTE}
     options = f"--port 0 {TLS} --requirepass x"
     machine.start(options, **peer)
-    (private,) = machine.directory.glob("*.sock")
+    (private,) = machine.temporary.glob("*.sock")
     assert stat.filemode(private.stat().st_mode) == "srwx------"
     (machine.directory / "2").mkdir()
     for name in ("ca.pem", "node.pem", "node.key"):

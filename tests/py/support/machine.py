@@ -4,6 +4,7 @@ import os
 import shlex
 import subprocess
 import sys
+import tempfile
 from collections.abc import Callable
 from contextlib import ExitStack
 from pathlib import Path
@@ -23,6 +24,9 @@ class Machine:
 
     def __init__(self, directory: Path, cleanup: ExitStack) -> None:
         self.directory, self._cleanup = directory, cleanup
+        # As in a container, the node and the health check have their own temporary files.
+        self.temporary = Path(cleanup.enter_context(tempfile.TemporaryDirectory()))
+        self.temporary.chmod(0o1777)
         script = f"ip link set lo up && ip address add {REMOTE}/24 dev lo && echo && exec cat"
         user = [] if IS_ROOT else ["--user", "--map-root-user"]
         argv = ["unshare", "--net", "--mount", *user, "sh", "-c", script]
@@ -42,7 +46,7 @@ class Machine:
         with (self.directory / "log").open("a") as log, (self.directory / "stdin").open() as file:
             node = subprocess.Popen(
                 [*self._enter, *command],
-                env=os.environ | env,
+                env=os.environ | {"TMPDIR": str(self.temporary)} | env,
                 stdin=file,
                 stdout=log,
                 stderr=log,
@@ -81,6 +85,7 @@ class Machine:
     def run(self, *argv: str, stdin: str = "") -> str:
         return subprocess.run(
             [*self._enter, *argv],
+            env=os.environ | {"TMPDIR": str(self.temporary)},
             input=stdin,
             stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT,

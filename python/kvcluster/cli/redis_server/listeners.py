@@ -3,6 +3,7 @@
 import os
 import zlib
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 from pathlib import Path
 
 from kvcluster.cli.redis_server import addresses
@@ -16,7 +17,7 @@ _TLS_FILES = {
 
 
 def listener_flags(values: Mapping[str, str], variable: Callable[[str], str]) -> dict[str, str]:
-    """Returns the flags of `kvstore`. The health check and the commands also read them.
+    """Returns the flags of `kvstore`. The image's commands also read them.
 
     Args:
         values: Redis's settings.
@@ -57,12 +58,12 @@ def listener_flags(values: Mapping[str, str], variable: Callable[[str], str]) ->
 
 
 def command_socket_flags(flags: Mapping[str, str], data_dir: Path) -> dict[str, str]:
-    """Gives the image's commands a way into a node that has only a TLS port.
+    """Gives the image's commands a way into a node whose ports all need TLS.
 
     The container may have no client certificate. Only the node's user can open this socket, and
     that user can read the data anyway. Call this function as that user.
     """
-    if not in_image() or "no-plain-port" not in flags or "unixsocket" in flags:
+    if not in_image() or _has_plain_port(flags) or "unixsocket" in flags:
         return {}
     import tempfile  # Too slow for every start.
 
@@ -72,6 +73,26 @@ def command_socket_flags(flags: Mapping[str, str], data_dir: Path) -> dict[str, 
     except FileNotFoundError:  # The container is read-only.
         directory = data_dir.parent
     return {"unixsocket": str(directory / name), "unixsocketperm": "700"}
+
+
+def publish_address(flags: Mapping[str, str]) -> None:
+    """Tells the image's healthcheck.sh where the node listens, also in a read-only container."""
+    socket = "" if _has_plain_port(flags) else flags["unixsocket"]
+    line = os.fsencode(f"{addresses.local_host(flags['host'])} {flags['port']} {socket}\n")
+    # Containers may share these directories, but each has its own root file system.
+    name = f"kvcluster-{Path('/').stat().st_dev}-{zlib.crc32(line):08x}.address"
+    for directory in (os.environ.get("TMPDIR") or "/dev/shm", "/dev/shm", "/tmp"):
+        with suppress(OSError):
+            Path(directory, name).unlink(missing_ok=True)
+            with Path(directory, name).open("xb") as file:
+                os.fchmod(file.fileno(), 0o644)
+                file.write(line)
+            return
+
+
+def _has_plain_port(flags: Mapping[str, str]) -> bool:
+    has_tls = os.environ.get("KVSTORE_TLS_CERT_FILE") and "tls-port" not in flags
+    return "no-plain-port" not in flags and not has_tls
 
 
 def _mode(given: str) -> str:

@@ -18,7 +18,11 @@ from kvcluster.admin.migration.start_plan import LoadFailed, StartOptions
 from kvcluster.cli.escaping import printable
 from kvcluster.cli.redis_server import addresses, volume
 from kvcluster.cli.redis_server.container import in_image, memory_file
-from kvcluster.cli.redis_server.listeners import command_socket_flags, listener_flags
+from kvcluster.cli.redis_server.listeners import (
+    command_socket_flags,
+    listener_flags,
+    publish_address,
+)
 from kvcluster.cli.redis_server.privileges import drop_privileges
 from kvcluster.cli.redis_server.settings import TRANSLATED, interpret
 from kvcluster.cli.redis_server.syntax import Directive, parse_file, parse_options
@@ -154,6 +158,8 @@ def _start(arguments: Sequence[str]) -> None:
     if link:
         flags["dump-link"] = str(link)
     flags |= command_socket_flags(flags, data_dir)
+    if in_image():
+        publish_address(flags)
     # A signal stays pending until kvstore waits for it.
     signal.pthread_sigmask(signal.SIG_BLOCK, _STOP_SIGNALS)
     words = [word for flag, value in flags.items() for word in _flag_words(flag, value)]
