@@ -37,12 +37,13 @@ void Quota::update(const Usage& usage) {
   // In the worst case every page that the next checkpoint changes is split.
   const std::uint64_t growth = usage.checkpoint_bytes;
   const std::uint64_t for_data = growth + space_to_shrink(usage.live_bytes + growth);
-  const std::uint64_t hysteresis = disk_full_ ? options_.min_free_bytes / kSlackDivisor : 0;
+  const std::uint64_t hysteresis = options_.min_free_bytes / kSlackDivisor;
   const std::uint64_t for_margin = kCopies * (usage.data_bytes / replica::kQuotaMarginDivisor);
   reserve_bytes_ = options_.min_free_bytes + excess(usage.nodes * for_data, reusable);
-  required_bytes_ = options_.min_free_bytes + hysteresis +
-                    excess(usage.nodes * (for_data + for_margin), reusable);
-  disk_full_ = usage.free_bytes < required_bytes_;
+  required_bytes_ =
+      options_.min_free_bytes + excess(usage.nodes * (for_data + for_margin), reusable);
+  disk_full_ = usage.free_bytes < required_bytes_ + (disk_full_ ? hysteresis : 0);
+  if (disk_full_) required_bytes_ += hysteresis;
 }
 
 bool Quota::is_stale(std::uint64_t logged_bytes, std::uint64_t memtable_bytes) const {

@@ -1,6 +1,9 @@
 #include "server/server.hpp"
 
+#include <fmt/format.h>
+
 #include <condition_variable>
+#include <filesystem>
 #include <functional>
 #include <future>
 #include <memory>
@@ -8,9 +11,32 @@
 #include <thread>
 #include <utility>
 
+#include "node/quota.hpp"
 #include "server/driver.hpp"
 
 namespace kvcluster::server {
+namespace {
+
+// Adds advice if the disk is full. The node may not have opened its data, so its files stand in.
+Error with_advice(const Error& error, const settings::NodeOptions& options) {
+  if (error.code != ErrorCode::kDiskFull) return error;
+  std::uint64_t bytes = 0;
+  std::error_code failed;
+  for (std::filesystem::recursive_directory_iterator file(options.data_dir, failed), end;
+       file != end; file.increment(failed)) {
+    if (const auto size = file->file_size(failed); !failed) bytes += size;
+  }
+  node::Quota quota({.min_free_bytes = options.min_free_disk_bytes});
+  quota.update({.file_bytes = bytes, .live_bytes = bytes, .data_bytes = bytes});
+  // A start also creates files.
+  const std::uint64_t needed = quota.required_bytes() + options.min_free_disk_bytes;
+  return {
+      error.code,
+      fmt::format("{}. Make {} MiB free for this node, and restart it. Do not delete files in {}",
+                  error.context, (needed >> 20U) + 1, options.data_dir)};
+}
+
+}  // namespace
 
 struct Server::Impl {
   explicit Impl(std::unique_ptr<Driver> opened)
@@ -27,6 +53,7 @@ struct Server::Impl {
       const std::scoped_lock lock(mutex);
       stopped = true;
       failure = driver->node().failure();
+      if (failure) failure = with_advice(*failure, options);
     }
     // Run the tasks that were posted before `stopped` was set, because callers may be waiting.
     driver->run_remaining_tasks();
@@ -80,8 +107,9 @@ struct Server::Impl {
 
 Result<std::unique_ptr<Server>> Server::start(settings::NodeOptions options,
                                               std::function<void()> exit_process) {
+  const settings::NodeOptions given = options;
   auto driver = Driver::open(std::move(options));
-  if (!driver) return std::unexpected(std::move(driver).error());
+  if (!driver) return std::unexpected(with_advice(driver.error(), given));
   auto impl = std::make_unique<Impl>(std::move(*driver));
   impl->thread =
       std::thread([raw = impl.get(), on_stuck = std::move(exit_process)] { raw->run(on_stuck); });

@@ -21,9 +21,7 @@ Error system_error(const std::string& what, int error_number) {
   switch (error_number) {
     case ENOSPC:
     case EDQUOT:
-      return {ErrorCode::kDiskFull,
-              fmt::format("{}: {}. Free space on this file system, then restart the node", what,
-                          reason)};
+      return {ErrorCode::kDiskFull, fmt::format("{}: {}", what, reason)};
     case ENOENT:
       return {ErrorCode::kNotFound, fmt::format("{}: {}", what, reason)};
     default:

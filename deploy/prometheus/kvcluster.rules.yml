@@ -114,9 +114,9 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has a full disk or more data than --max-data-bytes."
           description: >-
-            Delete keys, add disk space or raise the limit. Writes that grow the data are refused
-            while the leader or a majority is affected. A single follower stops when its disk runs
-            out.
+            Run kvcluster status. It says how much space must be free, and whether deleting keys
+            helps. Writes that grow the data are refused while the leader or a majority is affected.
+            A single follower stops when its disk runs out.
       - alert: KvclusterDataNearLimit
         expr: max by (job) (kvcluster_warning{job="kvcluster", name="quota_nearly_full"}) == 1
         for: 1m
@@ -139,8 +139,8 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has {{ $value | humanize1024 }}B of disk headroom left."
           description: >-
-            The headroom is low, or will run out within 4 hours at the current rate. Delete keys or
-            add disk space. Writes are refused at zero.
+            The headroom is low, or will run out within 4 hours at the current rate. Add disk space.
+            Writes are refused when less than kvcluster_required_disk_bytes is free.
       - alert: KvclusterSlowDisk
         expr: >-
           rate(kvcluster_wal_sync_seconds_total{job="kvcluster"}[5m])

@@ -12,6 +12,7 @@
 #include "frontend/reports/status_json.hpp"
 #include "kv/state/cluster_settings.hpp"
 #include "kv/state/eviction_policy.hpp"
+#include "replica/disk_advice.hpp"
 
 namespace kvcluster::frontend {
 namespace {
@@ -67,19 +68,25 @@ std::optional<Problem> quota_nearly_full(const MetricSource& source) {
 std::optional<Problem> disk_nearly_full(const MetricSource& source) {
   const StorageStatus& storage = source.status.storage;
   if (storage.required_disk_bytes == 0) return std::nullopt;  // not measured yet
-  const std::uint64_t headroom =
-      storage.free_disk_bytes - std::min(storage.free_disk_bytes, storage.required_disk_bytes);
+  const std::uint64_t free = storage.free_disk_bytes;
+  const std::uint64_t required = storage.required_disk_bytes;
   // Data with a small quota cannot use the usual minimum.
   const std::uint64_t quota = storage.max_data_bytes == 0 ? UINT64_MAX : storage.max_data_bytes;
-  if (headroom >= std::max(storage.data_bytes, std::min(quota, kMinDiskHeadroomBytes)))
-    return std::nullopt;
-  if (headroom == 0) {
-    return Problem{fmt::format("The disk of node {} is too full for writes that add data.",
-                               source.status.id.value()),
-                   true};
-  }
-  return Problem{fmt::format("The disk of node {} has {} MiB left until writes that add data fail.",
-                             source.status.id.value(), headroom >> 20U)};
+  const std::uint64_t min_headroom = std::min(quota, kMinDiskHeadroomBytes);
+  const std::uint64_t wanted = required + std::max(storage.data_bytes, min_headroom);
+  if (free >= wanted) return std::nullopt;
+  const bool is_full = free <= required;
+  const kv::StateMachine* const state = source.parts.view.state();
+  const bool can_delete =
+      state != nullptr && replica::deleting_keys_helps(state->keyspace().sizes().keys, free,
+                                                       required + (is_full ? 0 : min_headroom));
+  return Problem{
+      fmt::format("The disk of node {} {}has {} MiB free. Writes that add data need {} MiB, and "
+                  "this warning ends at {} MiB.{}",
+                  source.status.id.value(), is_full ? "is too full. It " : "", free >> 20U,
+                  (required >> 20U) + 1, (wanted >> 20U) + 1,
+                  can_delete ? " Deleting keys also makes room." : ""),
+      is_full};
 }
 
 struct RecordedTime {
@@ -180,7 +187,8 @@ std::optional<Problem> upgrade_unfinished(const MetricSource& source) {
 
 constexpr HealthCheck kHealthChecks[] = {
     {"node_not_ready", CheckScope::kNode, node_not_ready,
-     "Wait if the node is joining or catching up. Otherwise start or reconnect a majority of the "
+     "Follow the advice above, if there is any. Wait if the node is joining or catching up. "
+     "Otherwise start or reconnect a majority of the "
      "members."},
     {"member_down", CheckScope::kCluster, member_down,
      "Restart the node, or check its network. If a majority of the members is lost for good, see "
@@ -203,8 +211,10 @@ constexpr HealthCheck kHealthChecks[] = {
      "Once all members run the new version, run `kvcluster upgrade finish`. You cannot downgrade "
      "afterwards."},
     {"quota_nearly_full", CheckScope::kCluster, quota_nearly_full,
-     "Delete keys, or raise the quota with CONFIG SET maxmemory."},
-    {"disk_nearly_full", CheckScope::kNode, disk_nearly_full, "Delete keys, or add disk space."},
+     "Delete data (INFO persistence shows the size of each kind), or raise the quota with CONFIG "
+     "SET maxmemory."},
+    {"disk_nearly_full", CheckScope::kNode, disk_nearly_full,
+     "Enlarge the disk, or delete files outside the node's data directory."},
     {"backup_too_old", CheckScope::kCluster, backup_too_old,
      "Check the backup job. If backups were ended on purpose, run CONFIG SET last-backup-time 0."},
     {"dump_failed", CheckScope::kNode, dump_failed, "Remove the cause, and run SAVE on that node."},

@@ -4,6 +4,8 @@
 
 #include <algorithm>
 
+#include "replica/disk_advice.hpp"
+
 namespace kvcluster::replica {
 
 namespace {
@@ -99,19 +101,21 @@ std::string DataQuota::describe(Cause cause, std::uint64_t size, std::uint64_t a
         added == 0 ? "takes" : "would take", size + added, max_data_bytes());
   }
   if (cause == Cause::kQuorum) {
-    return "disk full on too many nodes to form a quorum (KV.WHY on a follower shows its free "
-           "space). Delete keys or add disk space.";
+    return "disk full on too many nodes to form a quorum. KV.WHY on each follower says how much "
+           "space must be free.";
   }
+  const bool can_delete = deleting_keys_helps(context_.state.keyspace().sizes().keys,
+                                              disk_.free_bytes, disk_.required_bytes);
   if (disk_.state.full) {
-    return fmt::format(
-        "disk full on node {}: {} bytes are free, and {} are needed for checkpoints and "
-        "compaction. Delete keys or add disk space.",
-        self, disk_.free_bytes, disk_.required_bytes);
+    return fmt::format("disk full on node {}: {} bytes are free, and {} must be free. {}.", self,
+                       disk_.free_bytes, disk_.required_bytes,
+                       can_delete ? "Delete keys or add disk space" : "Add disk space");
   }
   return fmt::format(
-      "disk almost full on node {}: {} bytes are free, which is too little for a write of {} "
-      "bytes and its copies. Write less at once, delete keys or add disk space.",
-      self, disk_.free_bytes, added);
+      "disk almost full on node {}: {} bytes are free. For a write of {} bytes, {} must be free, "
+      "plus four times the write for each node on this disk. Write less at once, or add disk "
+      "space.",
+      self, disk_.free_bytes, added, disk_.required_bytes);
 }
 
 }  // namespace kvcluster::replica

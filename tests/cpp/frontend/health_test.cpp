@@ -41,6 +41,20 @@ TEST_F(HealthTest, DisconnectedOrSilentMemberIsDown) {
   EXPECT_EQ(warning("member_down"), "Nodes 2, 3 are down or unreachable.");
 }
 
+TEST_F(HealthTest, FullDiskAdvisesDeletingKeysOnlyIfTheyTakeTheMissingSpace) {
+  expect("SET key value", "OK");
+  StorageStatus& storage = view.node_status.storage;
+  storage.required_disk_bytes = 72U << 20U;
+  storage.free_disk_bytes = 40U << 20U;
+  EXPECT_EQ(warning("disk_nearly_full"),
+            "Critical: The disk of node 1 is too full. It has 40 MiB free. Writes that add data "
+            "need 73 MiB, and this warning ends at 585 MiB.");
+  storage.free_disk_bytes = storage.required_disk_bytes - 10;
+  EXPECT_TRUE(warning("disk_nearly_full").ends_with("Deleting keys also makes room."));
+  storage.free_disk_bytes = 585U << 20U;
+  EXPECT_EQ(warning("disk_nearly_full"), "");
+}
+
 TEST_F(HealthTest, QuotaWarnsFromEightyPercent) {
   StorageStatus& storage = view.node_status.storage;
   storage.max_data_bytes = 1000;

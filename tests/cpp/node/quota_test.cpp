@@ -52,6 +52,11 @@ TEST_F(QuotaTest, WritesResumeWithHysteresis) {
   EXPECT_FALSE(exceeded_with_free(1790));
 }
 
+TEST_F(QuotaTest, FirstRefusalNamesTheSpaceAtWhichWritesResume) {
+  EXPECT_TRUE(exceeded_with_free(1779));
+  EXPECT_EQ(quota.required_bytes(), 1790 * kMegabyte);
+}
+
 TEST_F(QuotaTest, ReservesSpaceForColocatedNodes) {
   usage.nodes = 3;
   EXPECT_FALSE(exceeded_with_free(5180));

@@ -2,19 +2,21 @@
 
 import contextlib
 import random
+import re
 import shlex
 import shutil
 import subprocess
 import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 from pathlib import Path
 
 import pytest
 import redis
 
 from kvcluster import Client, KvError, LocalCluster, StorageError, Unavailable, admin
-from kvcluster.client.replies import mapping
+from kvcluster.client.replies import mapping, text
 from kvcluster.native.binaries import find_binary
 from kvcluster.testing.waiting import wait_until
 from tests.py.support.clusters import StartCluster
@@ -157,6 +159,17 @@ class SmallCluster:
         assert "No space left on device" in self.cluster.log(node).read_text()
         self.remove_ballast(node)
         self.cluster.restart(node)
+
+    def leave_free(self, node: int, advice: str, pattern: str) -> None:
+        """Frees no more space than the advice asks for."""
+        self.remove_ballast(node)
+        self.add_ballast(node, free_bytes=int(re.findall(pattern, advice)[-1]) << 20)
+
+    def disk_problem(self, node: int) -> str:
+        """Returns the warning of a node whose disk is too full for writes, or an empty string."""
+        warnings = mapping(self.cluster.status(node).fields["warnings"])
+        problem = text(mapping(warnings.get("disk_nearly_full", {})).get("problem", ""))
+        return problem if "too full" in problem else ""
 
     def events(self) -> set[str]:
         return {event.name for event in self.cluster.timeline()}
@@ -378,11 +391,32 @@ def test_externally_filled_disks_reject_writes_until_freed(
     for node in cluster.ids:
         small.add_ballast(node, free_bytes=4 << 20)
     cluster.wait_for(lambda: not small.write(), what="a refused write")
-    with pytest.raises(StorageError, match="disk full"):
+    with pytest.raises(StorageError, match="disk full") as refusal:
         small.client.put("k", "v")
+    assert "keys" not in str(refusal.value)
+    for node in cluster.ids:
+        problem = cluster.wait_for(partial(small.disk_problem, node), what="a full disk")
+        assert "keys" not in problem
+        small.leave_free(node, problem, r"Writes that add data need (\d+) MiB")
+    cluster.wait_for(small.write, what="a write after following the advice")
     for node in cluster.ids:
         small.remove_ballast(node)
     small.assert_recovers()
+
+
+def test_enospc_names_enough_space_for_a_restart(start_cluster: StartCluster) -> None:
+    cluster = start_cluster(nodes=1)
+    cluster.kill(1)
+    cluster.fill_disk(1, free_bytes=0)
+    with contextlib.suppress(KvError), cluster.client(timeout=1) as client:
+        cluster.restart(1)
+        client.put("key", "value")
+    assert cluster.wait_for_exit(1) == EXIT_DISK_FULL
+    (mib,) = re.findall(r"Make (\d+) MiB free", cluster.log(1).read_text())
+    cluster.fill_disk(1, free_bytes=int(mib) << 20)
+    cluster.restart(1)
+    with cluster.client() as client:
+        client.put("key", "value")
 
 
 def test_enospc_stops_all_nodes_and_loses_nothing(small: SmallCluster) -> None:
