@@ -115,8 +115,10 @@ Status check_misplaced_data(const std::filesystem::path& directory) {
        !error && entry != std::filesystem::directory_iterator(); entry.increment(error)) {
     const std::filesystem::path& path = entry->path();
     const char* advice = nullptr;
-    if (path.extension() == ".kvbackup") advice = "Restore it with 'kvcluster restore'";
-    if (path.extension() == ".rdb") advice = "Load it with 'kvcluster import'";
+    if (path.extension() == ".kvbackup")
+      advice = "Move it out, and restore it with 'kvcluster restore'";
+    if (path.extension() == ".rdb")
+      advice = "Move it out, start the node, and run 'kvcluster import'";
     if (is_data_directory(path)) advice = "Use it as --data-dir, or move its contents up";
     if (advice == nullptr) continue;
     return invalid_usage(

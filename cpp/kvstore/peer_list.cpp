@@ -83,7 +83,7 @@ Result<settings::PeerAddress> parse_full(const std::string& item) {
 }
 
 Result<Members> parse_full(const std::vector<std::string>& items, std::optional<NodeId> id) {
-  if (!id) return invalid_peers("--peers in the form ID@HOST:PORT requires --id");
+  if (!id) return invalid_peers("--peers in the form ID@HOST:PORT requires --id (KVSTORE_ID)");
   Members members{*id, {}};
   for (const std::string& item : items) {
     auto peer = parse_full(item);

@@ -35,9 +35,10 @@ std::unexpected<Error> listen_error(const Endpoint& address, const std::error_co
   }
   // Asio's error category does not map its codes to std::errc.
   if (error == std::error_code(EADDRNOTAVAIL, asio::system_category())) {
-    return fail(
-        ErrorCode::kBusy,
-        fmt::format("the address {} is not currently assigned to this machine", address.host));
+    return fail(ErrorCode::kBusy,
+                fmt::format("the address {} is not currently assigned to this machine. Assign it, "
+                            "or correct --host (Redis's bind)",
+                            address.host));
   }
   if (error == asio::error::access_denied) {
     return fail(ErrorCode::kIo,
@@ -84,10 +85,12 @@ std::error_code open_acceptor(tcp::acceptor& acceptor, const tcp::endpoint& loca
 }
 
 std::unexpected<Error> socket_path_error(const std::string& path, const std::string& reason) {
-  return fail(ErrorCode::kInvalidArgument,
-              fmt::format("cannot create the Unix socket {}: {}. Choose a path in a directory to "
-                          "which user {} can write",
-                          path, reason, ::geteuid()));
+  return fail(
+      ErrorCode::kInvalidArgument,
+      fmt::format(
+          "cannot create the Unix socket {}: {}. Choose a short, unused path in a directory to "
+          "which user {} can write",
+          path, reason, ::geteuid()));
 }
 
 // Redis removes any file. This function keeps a socket that is in use, and a file that has data.

@@ -16,7 +16,8 @@ namespace {
 
 std::unexpected<Error> missing_identity_error(const std::string& path, std::string_view what) {
   return fail(ErrorCode::kCorruption,
-              fmt::format("{} has no identity file, but {}. Restore the file, or see "
+              fmt::format("{} has no identity file, but {}. Restore the file (an empty one "
+                          "suffices for `kvcluster recover`), or see "
                           "docs/runbooks/members.md#a-dead-node",
                           path, what));
 }

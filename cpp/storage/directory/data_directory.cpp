@@ -6,6 +6,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <cerrno>
 #include <filesystem>
 #include <set>
@@ -102,6 +103,13 @@ Status check_no_foreign_files(Disk& disk) {
     const bool recognized = name == kLockFile || name == "wal" || name == "CURRENT" ||
                             name == "MIN_REVISION" || name.starts_with("checkpoint-") ||
                             name.ends_with(".new") || name == kLostAndFound;
+    if (!recognized && std::ranges::count(*names, "CURRENT") != 0) {
+      return fail(
+          ErrorCode::kCorruption,
+          disk.path() +
+              " has a node's data, but no identity file. Restore the file (an empty one suffices "
+              "for `kvcluster recover`), or see docs/runbooks/members.md#a-dead-node");
+    }
     if (!recognized) {
       return fail(ErrorCode::kInvalidArgument,
                   fmt::format("{} is not a data directory and contains other files ({}). Choose an "
@@ -188,10 +196,12 @@ Status DataDirectory::read_identity(NodeId node) {
     return fail(identity.error().code, fmt::format("{}: {}", path(), identity.error().context));
   }
   if (identity->node != node) {
-    return fail(ErrorCode::kWrongIdentity,
-                fmt::format("the data directory {} belongs to node {}, not to node {}. Give each "
-                            "node its own --data-dir",
-                            path(), identity->node.value(), node.value()));
+    return fail(
+        ErrorCode::kWrongIdentity,
+        fmt::format(
+            "the data directory {0} belongs to node {1}, not to node {2}. To use "
+            "its data, set --id (KVSTORE_ID) to {1}. Otherwise give each node its own directory",
+            path(), identity->node.value(), node.value()));
   }
   identity_ = *identity;
   return {};

@@ -2,6 +2,7 @@
 
 import shutil
 import socket
+import subprocess
 from pathlib import Path
 
 import pytest
@@ -16,6 +17,7 @@ from kvcluster.admin.recovery import (
     newest_of,
     recover,
 )
+from kvcluster.native.binaries import find_binary
 from tests.py.support.clusters import ELECTION_TIMEOUT_MS, StartCluster
 from tests.py.support.processes import kvcluster
 
@@ -204,3 +206,21 @@ def test_offline_backup_matches_online_backup(start_cluster: StartCluster, tmp_p
         offline = backup_directory(cluster.data_dir(node), file)
         assert verify_backup(file) == offline
         assert offline.records == online.records
+
+
+@pytest.mark.parametrize("other_file", ["LOCK", "PASSWORDS"])
+def test_advice_for_a_lost_identity_file_finds_the_data(
+    start_cluster: StartCluster, other_file: str
+) -> None:
+    cluster = start_cluster(nodes=1)
+    with cluster.client() as client:
+        client.put("key", "value")
+    cluster.stop(1)
+    directory = cluster.data_dir(1)
+    (directory / other_file).touch()
+    (directory / "identity").unlink()
+    command = [str(find_binary("kvstore")), "--port=0", f"--data-dir={directory}"]
+    start = subprocess.run(command, capture_output=True, text=True, timeout=60, check=False)
+    assert "an empty one suffices for `kvcluster recover`" in start.stderr
+    (directory / "identity").touch()
+    assert "has every acknowledged write" in kvcluster("recover", str(directory)).stdout
