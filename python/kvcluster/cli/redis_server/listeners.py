@@ -83,8 +83,8 @@ def publish_address(flags: Mapping[str, str]) -> None:
     name = f"kvcluster-{Path('/').stat().st_dev}-{zlib.crc32(line):08x}.address"
     for directory in (os.environ.get("TMPDIR") or "/dev/shm", "/dev/shm", "/tmp"):
         with suppress(OSError):
-            Path(directory, name).unlink(missing_ok=True)
-            with Path(directory, name).open("xb") as file:
+            # The file of an earlier start has the same content, and may belong to another user.
+            with suppress(FileExistsError), Path(directory, name).open("xb") as file:
                 os.fchmod(file.fileno(), 0o644)
                 file.write(line)
             return
