@@ -264,7 +264,8 @@ void PeerLink::Impl::on_lost(const std::string& reason) {
   last_error = reason;
   dial_after(backoff.next());
   // A join link also reports failed attempts, so that the user can diagnose a wrong address.
-  if (was_up || options.peer == kNoNode) handler->on_link_lost(*owner, reason);
+  if (was_up || options.peer == kNoNode) return handler->on_link_lost(*owner, reason);
+  handler->on_dial_failed(*owner);
 }
 
 void PeerLink::Impl::on_refused(const Error& reason) {

@@ -37,6 +37,8 @@ class PeerLinkHandler {
   // Called when an established link closes or a join link fails to connect. The link redials
   // automatically.
   virtual void on_link_lost(PeerLink& link, const std::string& reason) = 0;
+  // An attempt to connect has ended without an answer. The link dials again.
+  virtual void on_dial_failed(PeerLink& /*link*/) {}
   // Called when the peer rejects this node. The link redials after the maximum backoff. kNotFound
   // means that this node was removed from the cluster.
   virtual void on_link_refused(PeerLink& link, const Error& reason) = 0;

@@ -5,7 +5,7 @@ kv_layer(node
     checkpoint/backups.cpp checkpoint/checkpoint_policy.cpp checkpoint/checkpoint_worker.cpp
     checkpoint/checkpoint_scheduler.cpp checkpoint/checkpointing.cpp checkpoint/compaction.cpp
     checkpoint/dumps.cpp checkpoint/exports.cpp checkpoint/saves.cpp checkpoint/snapshot_transfers.cpp
-    peers/admission.cpp peers/formation.cpp peers/join_requests.cpp peers/local_member.cpp
-    peers/peers.cpp peers/unknown_peers.cpp peers/upgrade.cpp
+    peers/admission.cpp peers/cluster_probe.cpp peers/formation.cpp peers/join_requests.cpp
+    peers/local_member.cpp peers/peers.cpp peers/unknown_peers.cpp peers/upgrade.cpp
   DEPENDS base raft kv replica storage
   PRIVATE_DEPENDS fmt::fmt)

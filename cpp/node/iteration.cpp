@@ -140,6 +140,7 @@ Status Node::housekeeping(Instant now) {
     stop();
   }
   KV_TRY(ports_.peers.formation().status());
+  KV_TRY(ports_.peers.probe().status());
   KV_TRY(store_->check_not_replaced());
   KV_TRY(log_->maintain());
   update_quota();

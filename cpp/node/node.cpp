@@ -39,7 +39,7 @@ Phase Node::phase() const {
   if (shutdown_) return shutdown_->phase();
   if (ports_.peers.local().fenced_by()) return Phase::kFenced;
   if (repair_.marker() || repair_.needs_reopen()) return Phase::kRepairing;
-  return runner_ ? Phase::kServing : Phase::kBootstrapping;
+  return runner_ && !ports_.peers.probe().active() ? Phase::kServing : Phase::kBootstrapping;
 }
 
 replica::Health Node::diagnose() const {
@@ -53,6 +53,8 @@ replica::Health Node::diagnose() const {
                         *peer, storage::Store::kFenceFile)};
   }
   if (!runner_) return {false, ports_.peers.formation().explain()};
+  if (ports_.peers.probe().active())
+    return {false, "this node is asking its peers whether they have another cluster"};
   const std::string lost = explain_lost_quorum(ports_.peers.local(), ports_.peers.table());
   auto health = lost.empty() ? replica()->diagnose(now()) : replica::Health{false, lost};
   if (!repair_.marker()) return health;
@@ -115,6 +117,14 @@ Result<storage::OpenedStore> Node::open_store() {
   storage::StoreOptions options = options_.store;
   options.on_check_progress = [&](std::uint64_t done, std::uint64_t total) {
     check.update(ports_.log, now(), done, total);
+  };
+  options.should_discard = [&](const raft::Restored& restored) {
+    const bool has_peers = options.configured_members.members.size() > 1 ||
+                           ports_.peers.local().options().join_existing;
+    if (!has_peers || !is_unused_single_node(restored)) return false;
+    ports_.log.info("this node ran alone and never took a write, so it starts as an empty node",
+                    {{"event", "unused_cluster"}});
+    return true;
   };
   auto opened = storage::Store::open(options);
   if (!opened) return opened;
@@ -254,7 +264,7 @@ void Node::transfer_leadership(NodeId to) {
 
 Result<raft::Configuration> Node::change_members(const raft::MemberChange& change, bool dry_run) {
   if (!runner_) return kvcluster::fail(ErrorCode::kUnavailable, "this node has no cluster yet");
-  if (phase() == Phase::kFenced)
+  if (phase() == Phase::kFenced || phase() == Phase::kBootstrapping)
     return kvcluster::fail(ErrorCode::kUnavailable, diagnose().message);
   if (const auto* const raise = std::get_if<raft::RaiseLevel>(&change)) {
     KV_TRY(check_upgrade(ports_.peers, raise->level));

@@ -30,6 +30,9 @@ void log_store_opened(const storage::OpenedStore& opened, const storage::StoreOp
 [[nodiscard]] Status restore_state(kv::StateMachine& state, BytesView meta, storage::Store& store,
                                    const Ports& ports);
 
+// Whether the log shows a cluster that never had a second member, and never took a write.
+[[nodiscard]] bool is_unused_single_node(const raft::Restored& restored);
+
 // Decodes the genesis (the cluster's first log entry) and records its cluster ID in the store.
 // Returns nullopt if `payload` is empty, which means that the genesis was lost with a corrupt log.
 [[nodiscard]] Result<std::optional<replica::Genesis>> adopt_genesis(BytesView payload,

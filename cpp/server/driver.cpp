@@ -15,6 +15,7 @@
 #include <utility>
 
 #include "base/check.hpp"
+#include "frontend/reports/setting_checks.hpp"
 #include "kv/state/events/notifications.hpp"
 #include "net/ip_address.hpp"
 #include "server/client_socket.hpp"
@@ -57,7 +58,9 @@ Driver::Driver(settings::NodeOptions options, std::shared_ptr<NodeLog> log,
       election_log_(*log_),
       peer_tls_(peer_tls(options_)),
       clients_(*this, *log_, frontend::ClientIds(random.run_id)),
-      membership_(io_, flush_queue_, options_, random, peer_tls_, *log_, clients_.presence()),
+      membership_(
+          io_, flush_queue_, options_, random, peer_tls_, *log_, clients_.presence(),
+          [this] { return frontend::needs_peer_secret(options_, clients_.allows_anonymous()); }),
       workers_(
           io_, options_.snapshot_chunk_bytes,
           {options_.dump_file, options_.data_dir, options_.dump_link},

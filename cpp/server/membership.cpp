@@ -17,13 +17,15 @@ constexpr Duration kJoinGracePeriod = std::chrono::seconds(5);
 constexpr Duration kJoinWarningInterval = std::chrono::minutes(1);
 
 node::PeerOptions peers_options(const settings::NodeOptions& options,
-                                const Membership::Random& random) {
+                                const Membership::Random& random,
+                                std::function<bool()> needs_peer_secret) {
   node::PeerOptions result;
   result.self = options.id;
   result.priority = options.priority;
   result.initial_members = settings::configured_members(options).members;
   result.join_existing = !options.join.empty();
   if (options.waives_password()) result.join_refusal = settings::kMembersNeedPassword;
+  result.needs_peer_secret = std::move(needs_peer_secret);
   result.force = options.bootstrap;
   result.new_cluster_id = random.new_cluster_id;
   result.new_hash_key = random.new_hash_key;
@@ -38,14 +40,14 @@ node::PeerOptions peers_options(const settings::NodeOptions& options,
 Membership::Membership(asio::io_context& io, net::FlushQueue& flush_queue,
                        const settings::NodeOptions& options, const Random& random,
                        std::shared_ptr<const net::PeerTls> tls, NodeLog& log,
-                       frontend::Presence& presence)
+                       frontend::Presence& presence, std::function<bool()> needs_peer_secret)
     : flush_queue_(flush_queue),
       options_(options),
       log_(log),
       presence_(presence),
       unreachable_log_(log),
       heartbeat_log_(log, options.heartbeat_interval),
-      peers_(peers_options(options, random), *this),
+      peers_(peers_options(options, random, std::move(needs_peer_secret)), *this),
       network_(io, flush_queue, {options.id, random.seed, std::move(tls), options.plain_peers},
                peers_) {}
 
@@ -55,7 +57,7 @@ void Membership::open(const std::string& peer_address, const std::string& client
   if (!options_.peers.empty())
     next_join_warning_ =
         monotonic_now() + (replica_ == nullptr ? kJoinGracePeriod : kJoinWarningInterval);
-  if (replica_ != nullptr) return add_members();
+  if (replica_ != nullptr && !peers_.probe().active()) return add_members();
   for (const settings::PeerAddress& peer : options_.peers) {
     network_.add_peer(peer.id, {peer.host, peer.port});
   }
@@ -141,6 +143,13 @@ void Membership::warn_of_delayed_join(Instant now) {
 
 void Membership::maintain(Instant now) {
   if (replica_ != nullptr) add_members();
+  const bool exposed = replica_ != nullptr && replica_->core().configuration().members.size() > 1 &&
+                       peers_.local().options().needs_peer_secret();
+  if (!std::exchange(exposed_, exposed) && exposed) {
+    log_.warn(fmt::format("a process without credentials can pose as a member. Also, {}",
+                          node::kMembersNeedSecret),
+              {{"event", "no_peer_secret"}});
+  }
   if (now >= next_join_warning_) warn_of_delayed_join(now);
   if (replica_ == nullptr && peers_.local().options().join_existing) return;
   if (peers_.formation().awaits_existing_cluster()) return;

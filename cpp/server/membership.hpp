@@ -5,6 +5,7 @@
 #pragma once
 
 #include <asio/io_context.hpp>
+#include <functional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -35,7 +36,8 @@ class Membership final : public node::Network {
   // The reference arguments must outlive this object.
   Membership(asio::io_context& io, net::FlushQueue& flush_queue,
              const settings::NodeOptions& options, const Random& random,
-             std::shared_ptr<const net::PeerTls> tls, NodeLog& log, frontend::Presence& presence);
+             std::shared_ptr<const net::PeerTls> tls, NodeLog& log, frontend::Presence& presence,
+             std::function<bool()> needs_peer_secret);
 
   // Starts dialing peers. An empty node also starts to form or join a cluster. The arguments are
   // this node's advertised addresses.
@@ -88,6 +90,7 @@ class Membership final : public node::Network {
   HeartbeatLog heartbeat_log_;
   Instant next_join_warning_ = Instant::max();
   bool is_open_ = false;
+  bool exposed_ = false;  // as last logged
   const replica::Replica* replica_ = nullptr;
 
   node::Peers peers_;

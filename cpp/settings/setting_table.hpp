@@ -187,7 +187,7 @@ inline constexpr auto kRows<NodeOptions> = std::to_array<Row<NodeOptions>>({
     {&NodeOptions::join,
      {"join", "ADDRESS",
       "Join the existing cluster that has members at these addresses. Ignored once the data "
-      "directory belongs to a cluster",
+      "directory has data or other members",
       Details{.argument_help = "Use HOST:PORT,HOST:PORT, or --join=later to wait for `kvcluster "
                                "member add` or KV.MEMBER JOIN"}}},
     {&NodeOptions::replaces,

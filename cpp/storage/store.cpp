@@ -78,6 +78,11 @@ Result<OpenedStore> Store::open(const StoreOptions& options) {
   auto log = recover_log(store->directory_->disk(), options.wal,
                          {identity.node, identity.incarnation}, *state);
   if (!log) return std::unexpected(std::move(log).error());
+  if (!log->marker && options.should_discard && options.should_discard(log->restored)) {
+    KV_TRY(store->discard_cluster(options.wal, std::move(log->wal)));
+    store.reset();
+    return open(options);
+  }
   if (log->discarded) KV_TRY(store->discard_checkpoint());
   if (!log->marker) KV_TRY(remove_quarantined(store->directory_->disk()));
   if (log->marker) KV_TRY(begin_refetch(store->directory_->disk()));
@@ -123,6 +128,17 @@ Status Store::discard_checkpoint() {
   if (!recreated) return std::unexpected(std::move(recreated).error());
   checkpoints_ = std::move(*recreated);
   return {};
+}
+
+// The log is reset last, and atomically. Until then, a start rebuilds the rest from it.
+Status Store::discard_cluster(const WalOptions& options, std::unique_ptr<Wal> wal) {
+  const std::uint64_t newest = wal->durable_position().sequence;
+  wal.reset();
+  KV_TRY(discard_checkpoint());
+  Disk& disk = directory_->disk();
+  for (const char* const name : {kMembersFile, kFenceFile}) KV_TRY(disk.remove(name));
+  KV_TRY(directory_->write_identity({identity().node, identity().incarnation, {}}));
+  return Wal::recreate(disk, options, {identity().node, identity().incarnation}, newest, {});
 }
 
 // Does not save the members of a newly restored state, because they belong to the old cluster.

@@ -49,6 +49,9 @@ struct StoreOptions {
   FeatureLevels levels = kSupportedLevels;     // supported by this binary
   OpenMode checkpoint_mode = OpenMode::kTrustClosed;  // kExisting checks all records
   CheckObserver on_check_progress = nullptr;
+  // If this returns true, the directory is emptied and leaves its cluster. It may do so only for a
+  // log that starts at index 1.
+  std::function<bool(const raft::Restored&)> should_discard = nullptr;
 };
 
 struct OpenedStore;
@@ -121,6 +124,7 @@ class Store {
   [[nodiscard]] Status save_members(const CheckpointMeta& meta);
   // Replaces the current checkpoint with an empty one.
   [[nodiscard]] Status discard_checkpoint();
+  [[nodiscard]] Status discard_cluster(const WalOptions& options, std::unique_ptr<Wal> wal);
 
   std::uint64_t max_dirty_bytes_ = 0;
   // Declaration order matters: later members depend on earlier ones and are destroyed first.

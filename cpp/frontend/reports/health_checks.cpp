@@ -201,6 +201,9 @@ constexpr HealthCheck kHealthChecks[] = {
      "refuse requests. Repeat a CONFIG SET that a member has missed, or has lost in a restart."},
     {"passwords_differ", CheckScope::kCluster, passwords_differ,
      "Give all members the same password. Otherwise clients cannot switch to another member."},
+    {"no_peer_secret", CheckScope::kNode, no_peer_secret,
+     "Give all members the same peer-secret-file, and then remove plain-peers. Until then, no new "
+     "or emptied member can join. See docs/runbooks/rotating-secrets.md."},
     {"extra_passwords", CheckScope::kNode, extra_passwords,
      "Finish the rotation, if one is in progress. Otherwise list the SHA-256 hashes with ACL "
      "GETUSER default, and remove each extra one with ACL SETUSER default !HASH."},

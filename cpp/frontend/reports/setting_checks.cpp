@@ -146,6 +146,20 @@ std::optional<Problem> passwords_differ(const MetricSource& source) {
 }
 
 // The report needs no login, so it must not contain the hashes.
+bool needs_peer_secret(const settings::NodeOptions& options, bool allows_anonymous) {
+  if (!options.peer_secret.empty() && !options.plain_peers) return false;
+  return !allows_anonymous || (!options.tls_ca_file.empty() &&
+                               options.tls_auth_clients == settings::TlsAuthClients::kYes);
+}
+
+std::optional<Problem> no_peer_secret(const MetricSource& source) {
+  if (source.status.members.size() <= 1 ||
+      !needs_peer_secret(source.parts.view.options(), source.parts.access.allows_anonymous()))
+    return std::nullopt;
+  return Problem{fmt::format("Node {} requires credentials from clients, but not from peers.",
+                             source.status.id.value())};
+}
+
 std::optional<Problem> extra_passwords(const MetricSource& source) {
   const NodeView& view = source.parts.view;
   const PasswordHashes configured = configured_passwords(view.options());

@@ -39,6 +39,10 @@ replica::Admission decide_admission(const LocalMember& local, const replica::Hel
     return {kRefuse, member.error().context};
   }
   auto admission = replica::admit(hello, local.id(), local.cluster_id(), core.configuration());
+  // Any process can claim to be a member that has no data directory yet, or has lost it.
+  if ((admission.verdict == kBind || admission.verdict == kReplace) &&
+      hello.cluster_id == replica::kNoCluster && local.options().needs_peer_secret())
+    return {kRefuse, kMembersNeedSecret};
   if (admission.verdict == kBind) {
     // This node's configuration records no data directory for the peer, but may be out of date.
     // This node may have lost its log, or have been down when the directory was recorded. Accept
@@ -96,15 +100,9 @@ bool has_lost_disk(const LocalMember& local, const replica::Hello& hello) {
 
 bool is_second_cluster(const LocalMember& local, const replica::Hello& hello) {
   if (mutated(Mutant::kSecondClusterServes)) return false;
-  const raft::Configuration* const initial = local.initial_members();
   // A restored cluster replaces its predecessor on purpose, and old members may still dial it.
-  if (initial == nullptr || local.is_restored()) return false;
-  const auto is_alone = [&](const raft::Configuration& configuration) {
-    return configuration.members.size() == 1 && configuration.members.front().id == local.id();
-  };
-  return is_alone(*initial) && is_alone(local.replica()->core().configuration()) &&
-         hello.to == local.id() && hello.cluster_id != replica::kNoCluster &&
-         hello.cluster_id != local.cluster_id();
+  return local.is_alone() && !local.is_restored() && hello.to == local.id() &&
+         hello.cluster_id != replica::kNoCluster && hello.cluster_id != local.cluster_id();
 }
 
 std::string explain_lost_quorum(const LocalMember& local, const PeerTable& peers) {

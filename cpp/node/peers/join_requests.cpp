@@ -11,6 +11,7 @@ Error JoinRequests::handle(Instant now, const raft::AddMember& request) {
   if (local_.replica() == nullptr) return {ErrorCode::kUnavailable, "this node has no cluster yet"};
   if (const std::string& reason = local_.options().join_refusal; !reason.empty())
     return {ErrorCode::kWrongIdentity, fmt::format("node {}: {}", local_.id().value(), reason)};
+  if (local_.options().needs_peer_secret()) return {ErrorCode::kWrongIdentity, kMembersNeedSecret};
   const raft::Core& core = local_.replica()->core();
   const auto id = request.id.value();
   Error in_progress{ErrorCode::kBusy,

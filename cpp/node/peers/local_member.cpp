@@ -47,6 +47,14 @@ bool LocalMember::update_bound() {
   return hello_.bound;
 }
 
+bool LocalMember::is_alone() const {
+  const auto has_only_self = [this](const raft::Configuration& configuration) {
+    return configuration.members.size() == 1 && configuration.members.front().id == id();
+  };
+  return replica_ != nullptr && genesis_ && has_only_self(genesis_->configuration) &&
+         has_only_self(replica_->core().configuration());
+}
+
 replica::Hello LocalMember::hello_for(NodeId peer) const {
   replica::Hello hello = hello_;
   hello.to = peer;

@@ -6,6 +6,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <optional>
 #include <string>
 #include <vector>
@@ -16,6 +17,11 @@
 
 namespace kvcluster::node {
 
+inline constexpr const char* kMembersNeedSecret =
+    "a node that requires a password or a client certificate admits no new or emptied member "
+    "without a peer secret. Give all nodes the same --peer-secret-file, without --plain-peers. See "
+    "docs/runbooks/rotating-secrets.md#add-a-peer-secret-to-a-running-cluster";
+
 struct PeerOptions {
   NodeId self;
   std::uint32_t priority = 0;
@@ -25,6 +31,8 @@ struct PeerOptions {
   bool join_existing = false;
   // If not empty, this node adds no members, and gives this reason.
   std::string join_refusal;
+  // Whether clients need credentials now, but peers do not. No new data directory is then admitted.
+  std::function<bool()> needs_peer_secret = [] { return false; };
   // Form the cluster without the initial members that are unreachable (--bootstrap).
   bool force = false;
   // A member that returns with an empty data directory rejoins once its previous instance has been
@@ -75,6 +83,8 @@ class LocalMember {
   [[nodiscard]] const raft::Configuration* initial_members() const {
     return genesis_ ? &genesis_->configuration : nullptr;
   }
+  // Whether this node has formed its cluster alone, and is still its only member.
+  [[nodiscard]] bool is_alone() const;
   [[nodiscard]] bool is_restored() const { return genesis_ && genesis_->predecessor; }
   // The address of a peer that has shown this node to be a second cluster (admission.hpp).
   [[nodiscard]] const std::optional<std::string>& fenced_by() const { return fenced_by_; }

@@ -62,6 +62,7 @@ void Peers::open(Instant now, const std::string& peer_address, const std::string
   if (local_.cluster_id() == replica::kNoCluster) {
     formation_.start(now, local_.incarnation(), peer_address);
   }
+  probe_.start();
 }
 
 std::vector<NodeId> Peers::joined(Instant now, const replica::ClusterId& cluster,
@@ -98,7 +99,7 @@ void Peers::maintain(Instant now) {
     }
   }
   if (local_.replica()->core().leader() != kNoNode) removal_.clear();
-  drop_removed_members(now);
+  if (!probe_.active()) drop_removed_members(now);
 }
 
 // A leader disconnects a removed member at once. The member learns of its removal when it redials.
@@ -127,6 +128,7 @@ std::string Peers::fallback_address(Instant now, NodeId id) const {
 
 // A peer that has dialed this node already counts it as a member.
 replica::Hello Peers::hello_for(NodeId id) const {
+  if (probe_.asks(id)) return probe_.question(id);
   const bool asks = formation_.active() && table_[id].ask_to_join && !table_[id].inbound_run_id;
   return local_.hello_for(asks ? kNoNode : id);
 }
@@ -134,6 +136,8 @@ replica::Hello Peers::hello_for(NodeId id) const {
 void Peers::link_up(Instant now, const replica::Hello& hello) {
   Peer* const peer = table_.find(hello.from);
   if (peer == nullptr) return;
+  if (probe_.asks(hello.from))  // version 0.5.0 accepts the question from a member
+    return probe_.on_answer(hello.from, hello.cluster_id != local_.cluster_id());
   peer->ask_to_join = false;
   peer->link_run_id = hello.run_id;
   peer->link_since = now;
@@ -153,6 +157,7 @@ void Peers::link_lost(Instant now, NodeId id, const std::string& reason) {
 void Peers::link_refused(Instant now, NodeId id, const Error& reason) {
   Peer* const peer = table_.find(id);
   if (peer == nullptr) return;
+  if (probe_.asks(id)) return probe_.on_answer(id, reason.code == ErrorCode::kBusy);
   if (reason.code == ErrorCode::kNotFound) removal_.received(now, id);
   if (std::exchange(peer->ask_to_join, false))
     return formation_.on_join_reply(fmt::format("node {}", id.value()), reason.context);
@@ -167,15 +172,19 @@ void Peers::link_refused(Instant now, NodeId id, const Error& reason) {
 }
 
 Status Peers::inbound_up(Instant now, const replica::Hello& hello) {
-  if (local_.replica() != nullptr && is_second_cluster(local_, hello))
-    local_.fence(hello.peer_address);
+  if (local_.replica() != nullptr && is_second_cluster(local_, hello)) {
+    probe_.on_answer(hello.from, /*has_other_cluster=*/true);
+    if (!probe_.active()) local_.fence(hello.peer_address);
+  }
   if (local_.fenced_by()) {
     return fail(ErrorCode::kWrongIdentity,
                 fmt::format("node {} has formed a second cluster and stopped serving. Start it "
                             "with --join and an empty data directory",
                             local_.id().value()));
   }
+  KV_TRY(probe_.answer(hello));
   if (hello.to == kNoNode) {
+    if (probe_.active()) return fail(ErrorCode::kUnavailable, "the node is still starting");
     if (local_.replica() != nullptr) KV_TRY(check_level(local_, hello));
     return std::unexpected(join_requests_.handle(
         now, {hello.from, hello.incarnation, hello.peer_address, hello.replaces}));

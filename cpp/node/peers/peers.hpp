@@ -13,6 +13,7 @@
 
 #include "base/result.hpp"
 #include "base/time.hpp"
+#include "node/peers/cluster_probe.hpp"
 #include "node/peers/formation.hpp"
 #include "node/peers/handler.hpp"
 #include "node/peers/join_requests.hpp"
@@ -30,7 +31,8 @@ class Peers {
   Peers(const Peers&) = delete;
   Peers& operator=(const Peers&) = delete;
 
-  // Sets this node's addresses. An empty node starts to look for its cluster.
+  // Sets this node's addresses. An empty node starts to look for its cluster. The caller dials the
+  // configured peers if the node is empty, or if probe() is active.
   // Requires: LocalMember::set_identity() was called.
   void open(Instant now, const std::string& peer_address, const std::string& client_address);
   void add(NodeId peer) { table_.add(peer); }
@@ -75,6 +77,7 @@ class Peers {
   [[nodiscard]] LocalMember& local() { return local_; }
   [[nodiscard]] const LocalMember& local() const { return local_; }
   [[nodiscard]] Formation& formation() { return formation_; }
+  [[nodiscard]] ClusterProbe& probe() { return probe_; }
   [[nodiscard]] const PeerTable& table() const { return table_; }
   [[nodiscard]] const UnknownPeers& unknown() const { return unknown_; }
   [[nodiscard]] const RemovalNotice& removal() const { return removal_; }
@@ -98,6 +101,7 @@ class Peers {
   LocalMember local_;
   PeerTable table_;
   Formation formation_;
+  ClusterProbe probe_{local_};
   JoinRequests join_requests_;
   UnknownPeers unknown_;
   RemovalNotice removal_;

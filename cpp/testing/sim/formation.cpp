@@ -20,8 +20,8 @@ namespace {
 enum class Situation : std::uint8_t {
   kNothing,
   kDiskLostWhileForming,
-  kSingleNode,
-  kLostDisks,  // at least one member keeps its data
+  kSingleNodes,  // see run_alone()
+  kLostDisks,    // at least one member keeps its data
   kBackup,
   kBackupBesideCluster,
   kTwoBackups,
@@ -84,13 +84,8 @@ class FormationRun {
       case Situation::kDiskLostWhileForming:
         lose_disk_while_forming(chosen);
         return true;
-      case Situation::kSingleNode:
-        chosen.set_alone(true);
-        chosen.start();
-        expect("a single node did not lead", [&] { return chosen.is_leader(); });
-        chosen.set_alone(false);
-        maybe_stop_all();
-        return true;
+      case Situation::kSingleNodes:
+        return run_alone(chosen);
       case Situation::kLostDisks:
         form();
         for (int i = 1; i < profile_.nodes; ++i) wipe(any_host_but(chosen));
@@ -112,6 +107,48 @@ class FormationRun {
       default:
         return true;
     }
+  }
+
+  // Some nodes have run alone without a write, and `chosen` has usually run alone with data.
+  bool run_alone(Host& chosen) {
+    // Only a complete log shows that a node never took a write.
+    profile_.wal.retained_bytes = std::max<std::uint64_t>(profile_.wal.retained_bytes, 4096);
+    const bool has_data = random_.chance(3, 4);
+    if (has_data) chosen.format_with_own_records();
+    for (const auto& each : hosts_) {
+      if (each.get() != &chosen && random_.chance(1, 2)) continue;
+      each->set_alone(true);
+      each->start();
+      expect("a single node did not lead",
+             [&] { return each->is_leader() && each->state().applied() > Index(1); });
+      each->set_alone(false);
+      if (random_.chance(1, 2)) each->request_checkpoint();
+      run_for(Duration(random_.below(400'000)));
+      each->crash(random_.chance(1, 2) ? Host::CrashKind::kKilled : Host::CrashKind::kPowerCut);
+      clusters_.clear();
+    }
+    if (!has_data) return true;
+    has_single_nodes_data_ = true;
+    if (random_.chance(1, 3)) return meet_other_cluster(chosen);
+    chosen.set_alone(random_.chance(1, 2));
+    if (random_.chance(1, 2)) chosen.start();
+    chosen.set_alone(false);
+    return true;
+  }
+
+  // A second node has data too, and starts later. It must stop, and must not fence the first one.
+  bool meet_other_cluster(Host& first) {
+    Host& second = any_host_but(first);
+    wipe(second);
+    second.format_with_own_records();
+    first.start();
+    expect("a single node waited for peers that are down",
+           [&] { return first.phase() == node::Phase::kServing; });
+    second.start();
+    expect("a second node with data did not stop",
+           [this] { return coverage_.count(Path::kNodeFailed) > 0; });
+    second.kill_permanently();
+    return false;
   }
 
   void form() {
@@ -175,13 +212,15 @@ class FormationRun {
     return std::ranges::all_of(hosts_, [this](const auto& each) {
       return each->is_serving() && !each->repairing() && each->state().applied() > Index(1) &&
              each->replica().core().configuration().voter_count() == profile_.nodes &&
-             (restored_.empty() || each->has_backup_records());
+             ((restored_.empty() && !has_single_nodes_data_) || each->has_backup_records());
     });
   }
 
   void check() {
     for (const auto& each : hosts_) {
-      if (!each->is_serving()) continue;
+      if (!each->is_serving() || each->phase() == node::Phase::kBootstrapping) continue;
+      if (each->phase() == node::Phase::kFenced)
+        report(fmt::format("node {} was fenced", each->id()));
       clusters_.try_emplace(each->id(), each->cluster_id());
       for (const auto& [id, cluster] : clusters_) {
         if (cluster != each->cluster_id())
@@ -238,6 +277,7 @@ class FormationRun {
   World world_;
   std::vector<std::unique_ptr<Host>> hosts_;
   std::vector<const Host*> restored_;
+  bool has_single_nodes_data_ = false;
   std::map<std::uint8_t, replica::ClusterId> clusters_;  // of each disk, even if its node is down
   std::optional<Violation> violation_;
 };

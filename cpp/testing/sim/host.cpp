@@ -17,6 +17,13 @@ namespace {
 constexpr std::int64_t kMillion = 1'000'000;
 constexpr std::uint64_t kBackupKeys = 30;
 
+Bytes backup_entry(std::uint64_t number) {
+  Bytes entry;
+  kv::StateMachine::encode_entry(
+      kWallOrigin, encode_words({"SET", fmt::format("backup.{}", number), "v"}), entry);
+  return entry;
+}
+
 }  // namespace
 
 Host::Host(std::uint8_t id, NodeId self, World& world)
@@ -119,12 +126,8 @@ void Host::format_with_backup() {
     kv::StateMachine state(opened->store->table());
     state.apply_genesis({Index(1), Term(1)}, genesis.hash_key, payload,
                         genesis.configuration.level);
-    for (std::uint64_t i = 1; i <= kBackupKeys; ++i) {
-      Bytes entry;
-      kv::StateMachine::encode_entry(
-          kWallOrigin, encode_words({"SET", fmt::format("backup.{}", i), "v"}), entry);
-      state.apply({Index(1 + i), Term(3)}, entry);
-    }
+    for (std::uint64_t i = 1; i <= kBackupKeys; ++i)
+      state.apply({Index(1 + i), Term(3)}, backup_entry(i));
     meta.applied = {state.applied_term(), state.applied()};
     state.encode_meta(meta.state_machine);
   }
@@ -132,6 +135,22 @@ void Host::format_with_backup() {
   storage::Store& store = *opened->store;
   KV_CHECK(store.write_checkpoint(store.begin_checkpoint(std::move(meta))),
            "cannot write a backup to an empty disk");
+}
+
+void Host::format_with_own_records() {
+  replica::Genesis genesis;
+  genesis.cluster_id = incarnation_;
+  genesis.configuration.members = {
+      {self_, raft::MemberRole::kVoter, incarnation_, fmt::format("node{}", id_)}};
+  format(genesis);
+  raft::PersistBatch writes;
+  for (std::uint64_t i = 1; i <= kBackupKeys; ++i) {
+    writes.entries.push_back(
+        {Term(1), Index(1 + i), raft::EntryKind::kCommand, Slice::of(backup_entry(i))});
+  }
+  const auto opened = storage::Store::open(store_options());
+  KV_CHECK(opened && opened->store->wal().append(writes) && opened->store->wal().sync(),
+           "cannot write to a new log");
 }
 
 bool Host::has_backup_records() const {
@@ -218,7 +237,7 @@ void Host::start() {
   // The node may have rejoined and then crashed before logging the end of its repair.
   if (node_->phase() == node::Phase::kServing) wiped_ = false;
   peers_->open(now(), fmt::format("node{}", id_), frontend_->client_address());
-  if (is_serving()) {
+  if (is_serving() && !peers_->probe().active()) {
     add_members();
   } else {
     for (const raft::Member& member : store_options().configured_members.members) {

@@ -88,6 +88,8 @@ class Host final : public PeerHandler,
   void format(const std::optional<replica::Genesis>& genesis);
   // Initializes the disk with a backup of another cluster.
   void format_with_backup();
+  // Initializes the disk of a single node that has written the same records as the backup holds.
+  void format_with_own_records();
   [[nodiscard]] bool has_backup_records() const;
   [[nodiscard]] const raft::Incarnation& incarnation() const { return incarnation_; }
 
@@ -158,6 +160,9 @@ class Host final : public PeerHandler,
   [[nodiscard]] bool running() const { return running_; }
   // True if the node is running a replica as a cluster member.
   [[nodiscard]] bool is_serving() const { return running_ && node_->replica() != nullptr; }
+  [[nodiscard]] node::Phase phase() const {
+    return running_ ? node_->phase() : node::Phase::kStopped;
+  }
   // True if the disk holds the cluster's log, whether or not the process is running.
   [[nodiscard]] bool formed() const { return formed_; }
   [[nodiscard]] Term term() const { return is_serving() ? replica().core().term() : Term{}; }
@@ -217,6 +222,9 @@ class Host final : public PeerHandler,
   [[nodiscard]] replica::Hello hello_for(std::uint8_t peer) override;
   void on_link_up(std::uint8_t peer, const replica::Hello& peer_hello) override;
   void on_link_lost(std::uint8_t peer) override;
+  void on_dial_failed(std::uint8_t peer) override {
+    if (running_) peers_->probe().on_answer(NodeId(peer), /*has_other_cluster=*/false);
+  }
   [[nodiscard]] Status on_hello(std::uint8_t peer, const replica::Hello& peer_hello) override;
   void on_link_refused(std::uint8_t peer, const Error& error) override;
   void on_inbound_lost(std::uint8_t peer) override;

@@ -33,6 +33,7 @@ class PeerHandler {
   // Called when the peer accepts this node's outbound connection.
   virtual void on_link_up(std::uint8_t peer, const replica::Hello& peer_hello) = 0;
   virtual void on_link_lost(std::uint8_t peer) = 0;
+  virtual void on_dial_failed(std::uint8_t /*peer*/) {}
   // Called for an inbound connection. Returns an error to reject it.
   [[nodiscard]] virtual Status on_hello(std::uint8_t peer, const replica::Hello& peer_hello) = 0;
   // Called when the peer rejects this node's outbound connection.

@@ -83,6 +83,7 @@ void Network::schedule_dial(std::uint8_t from, std::uint8_t to, Duration delay) 
 void Network::dial_failed(std::uint8_t from, std::uint8_t to, bool refused) {
   Connection& link = connection(from, to);
   if (refused) link.backoff = kMaxBackoff;
+  if (!refused) nodes_[from]->on_dial_failed(to);
   const auto max_us = static_cast<std::uint64_t>(link.backoff.count());
   const Duration delay(static_cast<Duration::rep>(max_us / 2 + random_.below(max_us / 2 + 1)));
   link.backoff = std::min(2 * link.backoff, kMaxBackoff);
@@ -95,6 +96,7 @@ void Network::dial(std::uint8_t from, std::uint8_t to) {
   if (!nodes_[from]->process_up() || !nodes_[from]->knows_peer(to)) return;
   const bool unreachable = blocked(from, to) || blocked(to, from) || !nodes_[to]->machine_up();
   if (unreachable) {
+    nodes_[from]->on_dial_failed(to);
     link.dial_scheduled = true;
     Event event;
     event.kind = EventKind::kDial;

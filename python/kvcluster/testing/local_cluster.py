@@ -342,9 +342,13 @@ class LocalCluster(ClusterFaults):
             self.directory.mkdir(parents=True, exist_ok=True)
         if self._network == "namespaces":
             self._links = NamespaceNetwork(self.ids, self._guard)
-            self._make_secrets()
+            self._make_password()
         elif self._faults:
             self._links = LinkProxy(self._connected_node, seed=self._seed)
+        given = set(self._flags).union(*self._node_flags.values())
+        if given & {"requirepass-file", "tls-ca-file"} and "peer-secret-file" not in given:
+            secret = self._write_secret("peer-secret", secrets.token_hex(32))
+            self._flags["peer-secret-file"] = secret
         self._reserve_ports(self.ids)
         if self.tls:
             self._prepare_tls()
@@ -402,14 +406,11 @@ class LocalCluster(ClusterFaults):
         self.client_options |= self.authority.client_options()
         self._tls_files = (self.authority, certificate)
 
-    def _make_secrets(self) -> None:
-        """Sets the password and peer secret that nodes require on non-loopback addresses."""
+    def _make_password(self) -> None:
+        """Sets the password that nodes require on non-loopback addresses."""
         if self.password is None:
             password = self.client_options["password"] = secrets.token_hex(16)
             self._flags["requirepass-file"] = self._write_secret("password", password)
-        if "peer-secret-file" not in self._flags:
-            secret = self._write_secret("peer-secret", secrets.token_hex(32))
-            self._flags["peer-secret-file"] = secret
 
     def _write_secret(self, name: str, secret: str) -> str:
         file = self.directory / name

@@ -19,4 +19,5 @@ kv_test(node
     quota_test.cpp
     rare_faults_test.cpp
     repair_test.cpp
+    single_node_start_test.cpp
   DEPENDS node disk)

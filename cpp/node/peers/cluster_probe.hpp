@@ -1,0 +1,40 @@
+// Before a single node with `peers` serves, it asks each of them whether it has another cluster.
+//
+// The question is a Hello that is bound, but names no cluster and no members. Version 0.5.0 takes
+// it for an empty node with a wrong list, so that it is not fenced and forms no cluster with the
+// sender. A node of any version refuses it with kBusy if it has a cluster without the sender.
+#pragma once
+
+#include <map>
+
+#include "base/result.hpp"
+#include "node/peers/local_member.hpp"
+
+namespace kvcluster::node {
+
+class ClusterProbe {
+ public:
+  // `local` outlives this object.
+  explicit ClusterProbe(const LocalMember& local) : local_(local) {}
+
+  // Does nothing unless this node has formed its cluster alone, and is still alone.
+  void start();
+  // Whether the node must not serve yet.
+  [[nodiscard]] bool active() const;
+  // Whether the link to the peer carries question() instead of the ordinary Hello.
+  [[nodiscard]] bool asks(NodeId peer) const;
+  [[nodiscard]] replica::Hello question(NodeId peer) const;
+  // Returns this node's refusal if `hello` is a question.
+  [[nodiscard]] Status answer(const replica::Hello& hello) const;
+  // Records a peer's answer. An unreachable peer counts as one without a cluster.
+  void on_answer(NodeId peer, bool has_other_cluster);
+  // Errors: kWrongIdentity if a peer has another cluster. The node must stop.
+  [[nodiscard]] const Status& status() const { return status_; }
+
+ private:
+  const LocalMember& local_;
+  std::map<NodeId, bool> answered_;
+  Status status_;
+};
+
+}  // namespace kvcluster::node

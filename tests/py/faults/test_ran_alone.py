@@ -1,0 +1,74 @@
+"""Nodes that have run alone get `peers`. No empty cluster serves in place of the data."""
+
+import shutil
+
+import pytest
+
+from kvcluster import Client, LocalCluster
+from kvcluster.native.binaries import find_binary
+from kvcluster.process.node import NodeProcess, plan_node
+from tests.py.support.clusters import CALL_SECONDS, StartCluster
+
+
+def run_alone(cluster: LocalCluster, node: int, *command: str) -> None:
+    """Runs a stopped node without peers on an empty directory, and sends it `command`."""
+    shutil.rmtree(cluster.data_dir(node))
+    spec = plan_node(
+        node,
+        program=find_binary("kvstore"),
+        directory=cluster.directory,
+        port=cluster.port(node),
+        peers={},
+        flags={"log-format": "json"},
+    )
+    process = NodeProcess(spec)
+    try:
+        with Client(cluster.address(node), timeout=CALL_SECONDS) as client:
+            client.execute_command(*command)
+        assert process.terminate(CALL_SECONDS) == 0
+    finally:
+        process.kill()
+
+
+@pytest.fixture
+def stopped(start_cluster: StartCluster) -> LocalCluster:
+    """Three stopped nodes that list each other. Node 1 has run alone, and has a key."""
+    cluster = start_cluster(faults=False)
+    cluster.kill_all()
+    run_alone(cluster, 1, "SET", "order", "paid")
+    run_alone(cluster, 3, "SAVE")
+    return cluster
+
+
+def assert_all_serve_the_data(cluster: LocalCluster) -> None:
+    cluster.wait_for(lambda: all(cluster.status(n).ready for n in cluster.ids), what="all nodes")
+    for node in cluster.ids:
+        with cluster.node_client(node) as client:
+            assert client.get("order") == b"paid"
+
+
+def test_unused_nodes_join_the_node_with_data(stopped: LocalCluster) -> None:
+    run_alone(stopped, 2, "DBSIZE")
+    for node in (2, 3):
+        stopped.restart(node)
+    stopped.wait_for(lambda: "cannot be reached" in stopped.status(2).message, what="the wait")
+    stopped.restart(1)
+    assert_all_serve_the_data(stopped)
+
+
+@pytest.mark.parametrize("write", ["SET order open", "ACL SETUSER app", "CONFIG SET maxmemory 1gb"])
+def test_second_node_with_data_stops_and_its_advice_works(
+    stopped: LocalCluster, write: str
+) -> None:
+    run_alone(stopped, 2, *write.split())
+    stopped.restart(1)
+    stopped.wait_for(lambda: stopped.status(1).ready, what="service while the peers are down")
+    stopped.restart(2)
+    stopped.wait_for(lambda: 2 not in stopped.running, what="the exit")
+    assert any("node 1 has another cluster" in event.message for event in stopped.timeline())
+    assert stopped.status(1).ready
+
+    shutil.rmtree(stopped.data_dir(2))
+    for node in (2, 3):
+        stopped.restart(node)
+    assert_all_serve_the_data(stopped)

@@ -1,0 +1,80 @@
+"""A node that requires credentials from clients admits no new member without a peer secret."""
+
+import shutil
+from pathlib import Path
+
+from kvcluster import LocalCluster
+from tests.py.support.clusters import StartCluster
+
+REFUSAL = "admits no new or emptied member"
+
+
+def set_password(cluster: LocalCluster) -> None:
+    with cluster.client() as client:
+        client.execute_command("ACL", "SETUSER", "default", ">long-secret")
+    cluster.client_options["password"] = "long-secret"
+
+
+def wait_for_refusal(cluster: LocalCluster, node: int) -> None:
+    cluster.wait_for(
+        lambda: any(e.node == node and REFUSAL in e.message for e in cluster.timeline()),
+        what="the refusal",
+    )
+
+
+def test_stranger_cannot_join_after_a_password_is_set(start_cluster: StartCluster) -> None:
+    cluster = start_cluster(nodes=1, faults=False)
+    set_password(cluster)
+    wait_for_refusal(cluster, cluster.start_joining())
+    with cluster.node_client(1) as client:
+        assert client.set("card", "4111")
+        assert len(client.execute_command("KV.MEMBER", "LIST")) == 1
+
+
+def test_client_certificate_also_excludes_strangers(start_cluster: StartCluster) -> None:
+    source = start_cluster(nodes=1, faults=False, tls=True)
+    certificate = source.authority.issue("node", hosts=["127.0.0.1"])
+    cluster = start_cluster(nodes=1, faults=False)
+    options = {"tls-cert-file": str(certificate.file), "tls-key-file": str(certificate.key)}
+    cluster.restart(1, options={**options, "tls-ca-file": str(certificate.file), "tls-port": 0})
+    wait_for_refusal(cluster, cluster.start_joining())
+
+
+def test_existing_cluster_serves_and_warns_but_admits_no_empty_member(
+    start_cluster: StartCluster, tmp_path: Path
+) -> None:
+    cluster = start_cluster(faults=False, options={"replace-lost-disk-seconds": 1})
+    set_password(cluster)
+    cluster.wait_for(
+        lambda: {e.node for e in cluster.timeline() if e.name == "no_peer_secret"} == {1, 2, 3},
+        what="the warnings",
+    )
+    with cluster.client() as client:
+        assert "not from peers" in str(client.execute_command("KV.STATUS"))
+        assert client.set("card", "4111")
+    cluster.kill(3)
+    shutil.rmtree(cluster.data_dir(3))
+    cluster.restart(3)
+    cluster.wait_for(
+        lambda: any(e.name == "peer_refused" and REFUSAL in e.message for e in cluster.timeline()),
+        what="the refusal",
+    )
+
+    secret = tmp_path / "secret"
+    secret.touch(mode=0o600)
+    secret.write_text("an oak, a harbour, eleven spoons\n")
+    for node in cluster.ids:
+        cluster.restart(node, options={"peer-secret-file": str(secret)})
+    cluster.wait_for(
+        lambda: any(e.node == 3 and e.name == "repaired" for e in cluster.timeline()),
+        what="the rejoin",
+    )
+    with cluster.node_client(3) as client:
+        assert "not from peers" not in str(client.execute_command("KV.STATUS"))
+
+
+def test_local_cluster_with_password_grows(start_cluster: StartCluster, tmp_path: Path) -> None:
+    password = tmp_path / "password"
+    password.write_text("long-secret")
+    cluster = start_cluster(nodes=1, faults=False, options={"requirepass-file": str(password)})
+    assert cluster.add_node() == 2
