@@ -188,8 +188,7 @@ std::optional<Problem> upgrade_unfinished(const MetricSource& source) {
 constexpr HealthCheck kHealthChecks[] = {
     {"node_not_ready", CheckScope::kNode, node_not_ready,
      "Follow the advice above, if there is any. Wait if the node is joining or catching up. "
-     "Otherwise start or reconnect a majority of the "
-     "members."},
+     "Otherwise start or reconnect a majority of the members."},
     {"member_down", CheckScope::kCluster, member_down,
      "Restart the node, or check its network. If a majority of the members is lost for good, see "
      "docs/runbooks/lost-quorum.md."},

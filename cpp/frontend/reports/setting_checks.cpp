@@ -145,7 +145,6 @@ std::optional<Problem> passwords_differ(const MetricSource& source) {
   return Problem{fmt::format("The password differs between {}.", fmt::join(groups, " and "))};
 }
 
-// The report needs no login, so it must not contain the hashes.
 bool needs_peer_secret(const settings::NodeOptions& options, bool allows_anonymous) {
   if (!options.peer_secret.empty() && !options.plain_peers) return false;
   return !allows_anonymous || (!options.tls_ca_file.empty() &&
@@ -160,6 +159,7 @@ std::optional<Problem> no_peer_secret(const MetricSource& source) {
                              source.status.id.value())};
 }
 
+// The report needs no login, so it must not contain the hashes.
 std::optional<Problem> extra_passwords(const MetricSource& source) {
   const NodeView& view = source.parts.view;
   const PasswordHashes configured = configured_passwords(view.options());
