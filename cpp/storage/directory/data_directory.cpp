@@ -14,6 +14,7 @@
 #include <utility>
 
 #include "base/check.hpp"
+#include "storage/directory/restored_directory.hpp"
 #include "storage/file_mode.hpp"
 #include "storage/posix_disk.hpp"
 
@@ -99,6 +100,13 @@ Status check_no_foreign_files(Disk& disk) {
   if (*has_identity) return {};
   const auto names = disk.list("");
   if (!names) return std::unexpected(names.error());
+  if (std::ranges::count(*names, kRestoreMarkerFile) != 0) {
+    return fail(
+        ErrorCode::kInvalidArgument,
+        fmt::format(
+            "the restore into {} did not finish (found {}). Empty the directory, and restore again",
+            disk.path(), kRestoreMarkerFile));
+  }
   for (const std::string& name : *names) {
     const bool recognized = name == kLockFile || name == "wal" || name == "CURRENT" ||
                             name == "MIN_REVISION" || name.starts_with("checkpoint-") ||

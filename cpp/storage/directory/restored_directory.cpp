@@ -13,8 +13,6 @@
 namespace kvcluster::storage {
 namespace {
 
-// This marker file prevents a node from mistaking a partial restore for a new data directory.
-constexpr const char* kRestoreMarkerFile = "unfinished-restore";
 constexpr const char* kMinRevisionFile = "MIN_REVISION";
 constexpr const char* kResumeTimeFile = "RESUME_TTLS";
 

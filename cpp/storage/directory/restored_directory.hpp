@@ -21,6 +21,9 @@
 
 namespace kvcluster::storage {
 
+// This marker file prevents a node from mistaking a partial restore for a new data directory.
+inline constexpr const char* kRestoreMarkerFile = "unfinished-restore";
+
 // The upper limit for `min_revision`, and for the revision (log index) at which any cluster starts.
 // It leaves 7 * 10^12 revisions below 2^53, up to which Lua, JavaScript and Prometheus represent
 // integers exactly.
