@@ -378,6 +378,7 @@ def restore(
             show.note("Keys whose TTL has passed since then will expire. --resume-ttls keeps them.")
         if replace:
             show.line("The users and stored settings are now those of the backup.")
+            show.note("Later ACL changes are undone, which can open the node. Check ACL LIST.")
     else:
         show.line(f"restored into {target}: {format_count(info.keys, 'key')}")
         show.line(f"Users kept: {', '.join(info.users) or 'none'}")
