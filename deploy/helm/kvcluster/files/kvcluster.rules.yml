@@ -152,6 +152,14 @@ groups:
           summary: >-
             The mean WAL sync takes {{ $value | humanizeDuration }} on {{ $labels.instance }}.
           description: Use a faster or dedicated disk. Every write waits for a sync on a majority.
+      - alert: KvclusterSlowRequests
+        expr: kvcluster_warning{job="kvcluster", name="slow_requests"} == 1
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: The median read or write takes over 100 ms on {{ $labels.instance }}.
+          description: Run `kvcluster status` for the likely cause.
       - alert: KvclusterBackupTooOld
         expr: max by (job) (kvcluster_warning{job="kvcluster", name="backup_too_old"}) == 1
         for: 1m
