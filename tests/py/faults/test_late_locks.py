@@ -36,14 +36,18 @@ def test_late_reply_grants_no_lock(start_cluster: StartCluster, node: int) -> No
         leader = stack.enter_context(cluster.node_client(1))
         leader.readonly()
         clients = [stack.enter_context(Connection(cluster.port(node))) for _ in writes]
+        assert all(client.call(["PING"]) == b"PONG" for client in clients)
         assert clients[0].call(["SET", "existing", "v"]) == b"OK"
         assert clients[0].call(["SET", "timer", "v", "PX", str(2 * TTL_MS)]) == b"OK"
         cluster.wait_for(lambda: leader.exists("timer"), what="the timer")
         # The writes enter the leader's log, but the node does not learn that they are committed.
         for target in (2, 3) if node == 1 else (node,):
             cluster.cut(1, target)
+        # They must arrive together. A later script would wait for the first write to commit.
+        cluster.pause(node)
         for client, commands in zip(clients, writes, strict=True):
             client.send(commands)
+        cluster.resume(node)
         cluster.wait_for(lambda: not leader.exists("timer"), what="the end of the outage")
         cluster.heal()
         replies = [
