@@ -25,7 +25,7 @@ struct ProcessUsage {
   ProcessMemory memory{};
   CpuTime cpu{};
   CpuTime event_loop_cpu{};
-  Duration event_loop_runnable{};  // waiting for a processor; zero if the kernel does not tell
+  Duration event_loop_runnable{};  // waiting for a processor; zero if it is unknown
   std::uint64_t system_memory_bytes = 0;
   std::int64_t process_id = 0;
   std::string operating_system{};  // name, release and architecture

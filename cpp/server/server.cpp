@@ -17,7 +17,7 @@
 namespace kvcluster::server {
 namespace {
 
-// Adds advice if the disk is full. The node may not have opened its data, so its files stand in.
+// Adds advice if the disk is full. The node may not have opened its data, so file sizes are used.
 Error with_advice(const Error& error, const settings::NodeOptions& options) {
   if (error.code != ErrorCode::kDiskFull) return error;
   std::uint64_t bytes = 0;

@@ -11,7 +11,7 @@
 namespace kvcluster::frontend {
 namespace {
 
-// A stranger has chosen the names, so they are escaped and their size is limited.
+// The names are untrusted, so they are escaped and their size is limited.
 std::string list_remaining(const std::set<Bytes>& before, const std::set<Bytes>& now) {
   constexpr std::size_t kMaxNames = 10;
   constexpr std::size_t kMaxNameBytes = 64;

@@ -69,7 +69,7 @@ class MappedFile {
   std::thread finisher_;
 };
 
-// Checks that the kernel tells which pages are in memory. Otherwise MappedFile reports all pages as
+// Checks that the kernel reports which pages are cached. Otherwise MappedFile reports all pages as
 // resident. Errors: kIo.
 [[nodiscard]] Status check_residency_reports();
 

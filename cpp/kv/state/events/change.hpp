@@ -45,7 +45,7 @@ struct WatchHistory {
   Index last;
   std::vector<Slice> rows;
   // The size of all rows that the producer has ever added. Rows are only added at the end and
-  // removed from the front, so this tells which of them are new.
+  // removed from the front, so this identifies the new rows.
   std::uint64_t added_bytes = 0;
 };
 
