@@ -8,6 +8,7 @@
 #include "base/check.hpp"
 #include "kv/state/cluster_settings.hpp"
 #include "node/node.hpp"
+#include "node/startup.hpp"
 
 namespace kvcluster::node {
 namespace {
@@ -80,6 +81,11 @@ Result<bool> Node::replicate() {
   }
   replica::Output out = runner_->propose();
   next_deadline_ = out.next_deadline;
+  LocalMember& local = ports_.peers.local();
+  for (const raft::PersistBatch& batch : out.persist) {
+    local.set_unused(local.is_unused() &&
+                     std::ranges::all_of(batch.entries, leaves_single_node_unused));
+  }
   Result<bool> dispatched = runner_->dispatch(out);
   if (!dispatched) return dispatched;
   if (out.diverged) on_diverged();

@@ -213,6 +213,7 @@ Status Node::start_runner(raft::Restored restored, BytesView state_machine_meta)
   if (marker) KV_TRY(announce_repair(*marker, *store_, ports_.log));
 
   ports_.observer.on_replica_start(restored);
+  ports_.peers.local().set_unused(!marker && is_unused_single_node(restored));
   const ReplicaRunner::Dependencies deps{ports_, *store_, *log_, changes_, quota_, stall_reporter_};
   runner_ = std::make_unique<ReplicaRunner>(options_, deps, std::move(state), std::move(restored));
   replica::Replica& replica = runner_->replica();

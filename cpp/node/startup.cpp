@@ -138,25 +138,26 @@ Status restore_state(kv::StateMachine& state, BytesView meta, storage::Store& st
   });
 }
 
+bool leaves_single_node_unused(const raft::Entry& entry) {
+  const BytesView payload = entry.payload.view();
+  if (entry.kind == raft::EntryKind::kGenesis) {
+    const auto genesis = replica::decode_genesis(payload);
+    return genesis && genesis->configuration.members.size() == 1;
+  }
+  if (entry.kind == raft::EntryKind::kConfiguration) {
+    const auto configuration = raft::decode_configuration(payload);
+    return configuration && configuration->members.size() == 1;
+  }
+  if (entry.kind == raft::EntryKind::kNoop) return true;
+  const auto command = kv::decode_command_entry(payload);
+  return command &&
+         (command->request.empty() || kv::StateMachine::decode_wall_offset_entry(payload));
+}
+
 bool is_unused_single_node(const raft::Restored& restored) {
-  const auto is_housekeeping = [](const raft::Entry& entry) {
-    const BytesView payload = entry.payload.view();
-    if (entry.kind == raft::EntryKind::kGenesis) {
-      const auto genesis = replica::decode_genesis(payload);
-      return genesis && genesis->configuration.members.size() == 1;
-    }
-    if (entry.kind == raft::EntryKind::kConfiguration) {
-      const auto configuration = raft::decode_configuration(payload);
-      return configuration && configuration->members.size() == 1;
-    }
-    if (entry.kind == raft::EntryKind::kNoop) return true;
-    const auto command = kv::decode_command_entry(payload);
-    return command &&
-           (command->request.empty() || kv::StateMachine::decode_wall_offset_entry(payload));
-  };
   // Only a complete log proves it. The log of a restored cluster starts at a later index.
   return !restored.entries.empty() && restored.entries.front().index == Index(1) &&
-         std::ranges::all_of(restored.entries, is_housekeeping);
+         std::ranges::all_of(restored.entries, leaves_single_node_unused);
 }
 
 Result<std::optional<replica::Genesis>> adopt_genesis(BytesView payload, storage::Store& store) {

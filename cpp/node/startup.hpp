@@ -30,6 +30,8 @@ void log_store_opened(const storage::OpenedStore& opened, const storage::StoreOp
 [[nodiscard]] Status restore_state(kv::StateMachine& state, BytesView meta, storage::Store& store,
                                    const Ports& ports);
 
+// Whether the entry is neither a client's write nor a configuration with a second member.
+[[nodiscard]] bool leaves_single_node_unused(const raft::Entry& entry);
 // Whether the log shows a cluster that never had a second member, and never took a write.
 [[nodiscard]] bool is_unused_single_node(const raft::Restored& restored);
 

@@ -45,7 +45,10 @@ Status ClusterProbe::answer(const replica::Hello& hello) const {
 void ClusterProbe::on_answer(NodeId peer, bool has_other_cluster) {
   if (!active()) return;
   if (answered_.contains(peer)) answered_[peer] = true;
-  if (!has_other_cluster) return;
+  if (has_other_cluster) on_other_cluster(peer);
+}
+
+void ClusterProbe::on_other_cluster(NodeId peer) {
   status_ = fail(
       ErrorCode::kWrongIdentity,
       fmt::format("this node ran alone and has data, but its peer node {0} has another cluster. "

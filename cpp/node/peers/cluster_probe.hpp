@@ -2,7 +2,8 @@
 //
 // The question is a Hello that is bound, but names no cluster and no members. Version 0.5.0 takes
 // it for an empty node with a wrong list, so that it is not fenced and forms no cluster with the
-// sender. A node of any version refuses it with kBusy if it has a cluster without the sender.
+// sender. A node of any version refuses it with kBusy if it has a cluster without the sender,
+// unless that cluster is unused (LocalMember::is_unused()).
 #pragma once
 
 #include <map>
@@ -19,6 +20,7 @@ class ClusterProbe {
 
   // Does nothing unless this node has formed its cluster alone, and is still alone.
   void start();
+  [[nodiscard]] bool started() const { return !answered_.empty(); }
   // Whether the node must not serve yet.
   [[nodiscard]] bool active() const;
   // Whether the link to the peer carries question() instead of the ordinary Hello.
@@ -28,6 +30,8 @@ class ClusterProbe {
   [[nodiscard]] Status answer(const replica::Hello& hello) const;
   // Records a peer's answer. An unreachable peer counts as one without a cluster.
   void on_answer(NodeId peer, bool has_other_cluster);
+  // Records that a peer has another cluster. A peer that was down can show this at any time.
+  void on_other_cluster(NodeId peer);
   // Errors: kWrongIdentity if a peer has another cluster. The node must stop.
   [[nodiscard]] const Status& status() const { return status_; }
 

@@ -85,6 +85,9 @@ class LocalMember {
   }
   // Whether this node has formed its cluster alone, and is still its only member.
   [[nodiscard]] bool is_alone() const;
+  // Whether this node has always been alone, and has never taken a write.
+  [[nodiscard]] bool is_unused() const { return unused_; }
+  void set_unused(bool unused) { unused_ = unused; }
   [[nodiscard]] bool is_restored() const { return genesis_ && genesis_->predecessor; }
   // The address of a peer that has shown this node to be a second cluster (admission.hpp).
   [[nodiscard]] const std::optional<std::string>& fenced_by() const { return fenced_by_; }
@@ -102,6 +105,7 @@ class LocalMember {
   std::optional<replica::Genesis> genesis_;
   replica::Replica* replica_ = nullptr;
   Instant joined_at_;
+  bool unused_ = false;
   std::optional<std::string> fenced_by_;
 };
 

@@ -43,6 +43,26 @@ Status defer_new_member(const LocalMember& local, const replica::Hello& hello) {
                                             local.id().value(), hello.from.value()));
 }
 
+// An unused node tells an empty node, or a ClusterProbe, that it has no cluster worth keeping.
+Status refuse_if_unused(const LocalMember& local, const replica::Hello& hello) {
+  if (!local.is_unused() || hello.to == kNoNode || hello.cluster_id != replica::kNoCluster)
+    return {};
+  return fail(ErrorCode::kWrongIdentity,
+              fmt::format("node {} runs alone and never took a write. Restart it with --peers. An "
+                          "empty node joins it only if all its other peers are empty too",
+                          local.id().value()));
+}
+
+// Whether every configured peer except `id` is connected, and has neither a cluster nor a backup.
+bool are_others_empty(const LocalMember& local, const PeerTable& table, NodeId id) {
+  return std::ranges::all_of(local.options().initial_members, [&](const raft::Member& member) {
+    const Peer& peer = table[member.id];
+    return member.id == id || member.id == local.id() ||
+           (peer.connected && peer.hello->cluster_id == replica::kNoCluster &&
+            peer.hello->log_end == Index{});
+  });
+}
+
 // Whether a refusal is a normal step in a removal (kNotFound) or a join (kBusy).
 bool is_routine(const Error& refusal) {
   return refusal.code == ErrorCode::kNotFound || refusal.code == ErrorCode::kBusy;
@@ -161,9 +181,11 @@ void Peers::link_refused(Instant now, NodeId id, const Error& reason) {
   if (reason.code == ErrorCode::kNotFound) removal_.received(now, id);
   if (std::exchange(peer->ask_to_join, false))
     return formation_.on_join_reply(fmt::format("node {}", id.value()), reason.context);
-  if (reason.code == ErrorCode::kBusy) formation_.on_cluster_found(id);
-  // Any refusal counts, because that of version 0.4.0 does not show whether the peer has a cluster.
-  peer->ask_to_join = formation_.may_ask_peers() && !peer->inbound_run_id;
+  const bool has_cluster = reason.code == ErrorCode::kBusy;
+  if (has_cluster) formation_.on_cluster_found(id);
+  // Any other refusal may come from an unused node, which must not take the place of one with data.
+  peer->ask_to_join = formation_.may_ask_peers() && !peer->inbound_run_id &&
+                      (has_cluster || are_others_empty(local_, table_, id));
   if (std::exchange(peer->remote_refusal, reason.context) == reason.context) return;
   if (is_routine(reason)) {
     return handler_.on_membership_notice(local_.id(), reason.context);
@@ -173,8 +195,11 @@ void Peers::link_refused(Instant now, NodeId id, const Error& reason) {
 
 Status Peers::inbound_up(Instant now, const replica::Hello& hello) {
   if (local_.replica() != nullptr && is_second_cluster(local_, hello)) {
-    probe_.on_answer(hello.from, /*has_other_cluster=*/true);
-    if (!probe_.active()) local_.fence(hello.peer_address);
+    if (probe_.started()) {
+      probe_.on_other_cluster(hello.from);
+    } else {
+      local_.fence(hello.peer_address);
+    }
   }
   if (local_.fenced_by()) {
     return fail(ErrorCode::kWrongIdentity,
@@ -182,6 +207,7 @@ Status Peers::inbound_up(Instant now, const replica::Hello& hello) {
                             "with --join and an empty data directory",
                             local_.id().value()));
   }
+  KV_TRY(refuse_if_unused(local_, hello));
   KV_TRY(probe_.answer(hello));
   if (hello.to == kNoNode) {
     if (probe_.active()) return fail(ErrorCode::kUnavailable, "the node is still starting");

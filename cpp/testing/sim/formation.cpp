@@ -7,6 +7,7 @@
 #include <chrono>
 #include <map>
 #include <memory>
+#include <set>
 #include <string>
 #include <utility>
 #include <vector>
@@ -60,6 +61,10 @@ class FormationRun {
       inject();
       run_for(Duration(1U << random_.between(6, 21)));  // from part of a handshake to a redial
     }
+    while (!running_unused_.empty()) {  // a rolling restart, which gives each node its peers
+      restart_with_peers(any_host());
+      run_for(Duration(1U << random_.between(6, 22)));
+    }
     start_all();
     if (can_complete) {
       expect("not all nodes became voters", [this] { return is_complete(); });
@@ -109,7 +114,8 @@ class FormationRun {
     }
   }
 
-  // Some nodes have run alone without a write, and `chosen` has usually run alone with data.
+  // Some nodes have run alone without a write, and may still do so. `chosen` has usually run alone
+  // with data.
   bool run_alone(Host& chosen) {
     // Only a complete log shows that a node never took a write.
     profile_.wal.retained_bytes = std::max<std::uint64_t>(profile_.wal.retained_bytes, 4096);
@@ -117,6 +123,8 @@ class FormationRun {
     if (has_data) chosen.format_with_own_records();
     for (const auto& each : hosts_) {
       if (each.get() != &chosen && random_.chance(1, 2)) continue;
+      const bool keeps_running = !(has_data && each.get() == &chosen) && random_.chance(1, 2);
+      if (keeps_running) running_unused_.insert(each->id());
       each->set_alone(true);
       each->start();
       expect("a single node did not lead",
@@ -124,6 +132,7 @@ class FormationRun {
       each->set_alone(false);
       if (random_.chance(1, 2)) each->request_checkpoint();
       run_for(Duration(random_.below(400'000)));
+      if (keeps_running) continue;
       each->crash(random_.chance(1, 2) ? Host::CrashKind::kKilled : Host::CrashKind::kPowerCut);
       clusters_.clear();
     }
@@ -151,6 +160,12 @@ class FormationRun {
     return false;
   }
 
+  void restart_with_peers(Host& target) {
+    target.crash(Host::CrashKind::kKilled);
+    running_unused_.erase(target.id());
+    target.start();
+  }
+
   void form() {
     start_all();
     expect("empty nodes formed no cluster", [this] { return is_complete(); });
@@ -170,6 +185,7 @@ class FormationRun {
   void wipe(Host& target) {
     if (random_.chance(1, 2)) target.crash(Host::CrashKind::kKilled);  // the peers notice at once
     target.wipe();
+    running_unused_.erase(target.id());
     clusters_.erase(target.id());
   }
 
@@ -194,6 +210,7 @@ class FormationRun {
   void inject() {
     Host& target = any_host();
     const std::uint8_t peer = any_host_but(target).id();
+    if (running_unused_.contains(target.id())) return;
     switch (random_.below(10)) {
       case 0:
         return target.crash(Host::CrashKind::kKilled);
@@ -219,6 +236,7 @@ class FormationRun {
   void check() {
     for (const auto& each : hosts_) {
       if (!each->is_serving() || each->phase() == node::Phase::kBootstrapping) continue;
+      if (running_unused_.contains(each->id())) continue;  // nodes that join it are checked
       if (each->phase() == node::Phase::kFenced)
         report(fmt::format("node {} was fenced", each->id()));
       clusters_.try_emplace(each->id(), each->cluster_id());
@@ -278,6 +296,7 @@ class FormationRun {
   std::vector<std::unique_ptr<Host>> hosts_;
   std::vector<const Host*> restored_;
   bool has_single_nodes_data_ = false;
+  std::set<std::uint8_t> running_unused_;                // hosts that still run without their peers
   std::map<std::uint8_t, replica::ClusterId> clusters_;  // of each disk, even if its node is down
   std::optional<Violation> violation_;
 };

@@ -42,14 +42,26 @@ TEST_F(PeersTest, RejectedPeerDoesNotDelayForcedBootstrap) {
   EXPECT_NE(peers->formation().genesis(), nullptr);
 }
 
-// Version 0.4.0 refuses an unknown node with kWrongIdentity.
 TEST_F(PeersTest, RefusedEmptyNodeAlternatesJoinRequestAndHello) {
-  for (const ErrorCode code : {ErrorCode::kBusy, ErrorCode::kWrongIdentity}) {
-    for (const NodeId recipient : {NodeId(2), kNoNode}) {
-      EXPECT_EQ(peers->hello_for(NodeId(2)).to, recipient);
-      peers->link_refused(now(), NodeId(2), {code, "refused"});
-    }
+  for (const NodeId recipient : {NodeId(2), kNoNode, NodeId(2), kNoNode}) {
+    EXPECT_EQ(peers->hello_for(NodeId(2)).to, recipient);
+    peers->link_refused(now(), NodeId(2), {ErrorCode::kBusy, "refused"});
   }
+}
+
+TEST_F(PeersTest, EmptyNodeAsksUnusedPeerOnlyIfAllOtherPeersAreEmpty) {
+  const auto asks = [this] {
+    peers->link_refused(now(), NodeId(2), {ErrorCode::kWrongIdentity, "unused"});
+    return peers->hello_for(NodeId(2)).to == kNoNode;
+  };
+  EXPECT_FALSE(asks()) << "node 3 is down";
+  replica::Hello other = hello(3, replica::kNoCluster);
+  other.log_end = Index(70);
+  connect(other);
+  EXPECT_FALSE(asks()) << "node 3 has a backup";
+  start(replica::kNoCluster);
+  connect(hello(3, replica::kNoCluster));
+  EXPECT_TRUE(asks());
 }
 
 TEST_F(PeersTest, RestoredNodeAndMemberNeverAskToJoin) {

@@ -75,17 +75,37 @@ TEST_F(SingleNodeStartTest, NodeWithDataServesOnlyAfterAllPeersAnsweredOrFailed)
 }
 
 TEST_F(SingleNodeStartTest, NodeWithDataStopsWithoutFenceIfAnotherClusterDialsIt) {
+  for (const bool peers_were_down : {false, true}) {
+    SCOPED_TRACE(peers_were_down);
+    run_alone();
+    call({"SET", "key", "value"});
+    ASSERT_TRUE(start_with_peers());
+    if (peers_were_down) {
+      for (const NodeId peer : {NodeId(2), NodeId(3)})
+        first().peers->probe().on_answer(peer, /*has_other_cluster=*/false);
+      ASSERT_EQ(first()->phase(), Phase::kServing);
+    }
+    replica::Hello member;
+    member.from = NodeId(2);
+    member.to = NodeId(1);
+    member.cluster_id = {7};
+    EXPECT_FALSE(first().peers->inbound_up(clock, member));
+    clock += std::chrono::seconds(1);
+    run();
+    EXPECT_THAT(failure(), HasSubstr("node 2 has another cluster"));
+    EXPECT_EQ(first()->store()->fenced_by(), std::nullopt);
+  }
+}
+
+TEST_F(SingleNodeStartTest, RunningNodeClaimsAClusterOnlyAfterItsFirstWrite) {
   run_alone();
+  replica::Hello empty;
+  empty.from = NodeId(2);
+  empty.to = NodeId(1);
+  call({"GET", "key"});
+  EXPECT_EQ(first().peers->inbound_up(clock, empty).error().code, ErrorCode::kWrongIdentity);
   call({"SET", "key", "value"});
-  ASSERT_TRUE(start_with_peers());
-  replica::Hello member;
-  member.from = NodeId(2);
-  member.to = NodeId(1);
-  member.cluster_id = {7};
-  EXPECT_FALSE(first().peers->inbound_up(clock, member));
-  run();
-  EXPECT_THAT(failure(), HasSubstr("node 2 has another cluster"));
-  EXPECT_EQ(first()->store()->fenced_by(), std::nullopt);
+  EXPECT_EQ(first().peers->inbound_up(clock, empty).error().code, ErrorCode::kBusy);
 }
 
 }  // namespace

@@ -1,6 +1,8 @@
 """Nodes that have run alone get `peers`. No empty cluster serves in place of the data."""
 
 import shutil
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
 
 import pytest
 
@@ -10,7 +12,8 @@ from kvcluster.process.node import NodeProcess, plan_node
 from tests.py.support.clusters import CALL_SECONDS, StartCluster
 
 
-def run_alone(cluster: LocalCluster, node: int, *command: str) -> None:
+@contextmanager
+def running_alone(cluster: LocalCluster, node: int, *command: str) -> Iterator[None]:
     """Runs a stopped node without peers on an empty directory, and sends it `command`."""
     shutil.rmtree(cluster.data_dir(node))
     spec = plan_node(
@@ -25,9 +28,15 @@ def run_alone(cluster: LocalCluster, node: int, *command: str) -> None:
     try:
         with Client(cluster.address(node), timeout=CALL_SECONDS) as client:
             client.execute_command(*command)
+        yield
         assert process.terminate(CALL_SECONDS) == 0
     finally:
         process.kill()
+
+
+def run_alone(cluster: LocalCluster, node: int, *command: str) -> None:
+    with running_alone(cluster, node, *command):
+        pass
 
 
 @pytest.fixture
@@ -54,6 +63,36 @@ def test_unused_nodes_join_the_node_with_data(stopped: LocalCluster) -> None:
     stopped.wait_for(lambda: "cannot be reached" in stopped.status(2).message, what="the wait")
     stopped.restart(1)
     assert_all_serve_the_data(stopped)
+
+
+@pytest.mark.parametrize("order", [(1, 2, 3), (3, 2, 1), (2, 1, 3)], ids=str)
+def test_rolling_restart_keeps_the_data(
+    start_cluster: StartCluster, order: tuple[int, ...]
+) -> None:
+    cluster = start_cluster(faults=False)
+    cluster.kill_all()
+    with ExitStack() as stack:
+        alone = {node: stack.enter_context(ExitStack()) for node in cluster.ids}
+        for node in cluster.ids:
+            command = ("SET", "order", "paid") if node == 1 else ("DBSIZE",)
+            alone[node].enter_context(running_alone(cluster, node, *command))
+        for node in order:
+            alone[node].close()
+            cluster.restart(node)
+            cluster.wait_for(lambda n=node: cluster.status(n).ready, what=f"node {node}")
+            with cluster.node_client(node) as client:
+                assert client.get("order") == b"paid"
+    assert_all_serve_the_data(cluster)
+
+
+def test_empty_nodes_join_a_running_unused_node(stopped: LocalCluster) -> None:
+    """A StatefulSet that grows restarts its first pod only after the new ones are ready."""
+    for node in (2, 3):
+        shutil.rmtree(stopped.data_dir(node))
+    with running_alone(stopped, 1, "DBSIZE"):
+        for node in (2, 3):
+            stopped.restart(node)
+        stopped.wait_for(lambda: all(stopped.status(n).ready for n in (2, 3)), what="the joins")
 
 
 @pytest.mark.parametrize("write", ["SET order open", "ACL SETUSER app", "CONFIG SET maxmemory 1gb"])
