@@ -201,7 +201,7 @@ Status check_configured_members(const storage::StoreOptions& options, const Loca
       ErrorCode::kWrongIdentity,
       fmt::format("{} belongs to a cluster with different members: the stored peers of node {} are "
                   "{}, but it was started with {}. To rejoin that cluster, start it with the "
-                  "stored peers. For a new cluster, use another --data-dir",
+                  "stored peers. For a new cluster, use another directory",
                   options.path, options.node.value(), format_peers(stored, options.node),
                   format_peers(configured, options.node)));
 }

@@ -24,6 +24,11 @@ Error system_error(const std::string& what, int error_number) {
       return {ErrorCode::kDiskFull, fmt::format("{}: {}", what, reason)};
     case ENOENT:
       return {ErrorCode::kNotFound, fmt::format("{}: {}", what, reason)};
+    case EACCES:
+    case EPERM:
+      return {ErrorCode::kIo,
+              fmt::format("{}: {}. User {} must own this path and be allowed to write there", what,
+                          reason, ::geteuid())};
     default:
       return {ErrorCode::kIo, fmt::format("{}: {}", what, reason)};
   }

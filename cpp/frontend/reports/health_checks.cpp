@@ -201,11 +201,13 @@ constexpr HealthCheck kHealthChecks[] = {
     {"passwords_differ", CheckScope::kCluster, passwords_differ,
      "Give all members the same password. Otherwise clients cannot switch to another member."},
     {"no_peer_secret", CheckScope::kNode, no_peer_secret,
-     "Give all members the same peer-secret-file, and then remove plain-peers. Until then, no new "
-     "or emptied member can join. See docs/runbooks/rotating-secrets.md."},
+     "Restart the members one at a time with the same peer-secret-file and with plain-peers. Then "
+     "restart each one without plain-peers. Until then, no new or emptied member can join. See "
+     "docs/runbooks/rotating-secrets.md."},
     {"extra_passwords", CheckScope::kNode, extra_passwords,
-     "Finish the rotation, if one is in progress. Otherwise list the SHA-256 hashes with ACL "
-     "GETUSER default, and remove each extra one with ACL SETUSER default !HASH."},
+     "Finish the rotation, if one is in progress. Otherwise list the hashes with ACL GETUSER "
+     "default, and remove each extra one with ACL SETUSER default !HASH. Keep the hash that "
+     "`printf %s PASSWORD | sha256sum` prints for the configured password."},
     {"first_password", CheckScope::kNode, first_password, kInheritedStateAdvice},
     {"setting_overridden", CheckScope::kNode, setting_overridden,
      "Restart the node with the stored value, or store the node's value with CONFIG SET."},
@@ -224,7 +226,7 @@ constexpr HealthCheck kHealthChecks[] = {
      "Check the log of `kvcluster archive`, and restart it. If it was stopped on purpose, run "
      "CONFIG SET last-archive-time 0."},
     {"archive_gap", CheckScope::kCluster, archive_gap,
-     "Run `kvcluster backup list` to see what can be restored, and find the cause in the "
+     "Run `kvcluster backup list ARCHIVE` to see what can be restored, and find the cause in the "
      "archiver's log. Then run CONFIG SET last-archive-gap-time 0."},
     {"certificate_expiring", CheckScope::kNode, certificate_expiring,
      "Replace the certificate and its key. The node reloads them without a restart."},

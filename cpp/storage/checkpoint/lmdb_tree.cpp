@@ -271,6 +271,13 @@ class LmdbTree final : public Tree {
     std::uint64_t bytes = std::clamp(with_growth, kLargest, kMaxTreeBytes);
     int rc = ENOMEM;
     for (; rc == ENOMEM && bytes >= kMinMapBytes; bytes /= 2) rc = open_environment(bytes);
+    if (rc == ENOMEM) {
+      return fail(
+          ErrorCode::kIo,
+          fmt::format("cannot reserve {} GiB of address space for the checkpoint {}. "
+                      "Remove the limit on virtual memory (ulimit -v, or LimitAS in systemd)",
+                      kMinMapBytes >> 30U, path_));
+    }
     if (rc == 0) rc = open_databases();
     if (rc == 0) rc = find_map();
     // The previous process may have been killed while its last commit was being synced.

@@ -114,9 +114,10 @@ class Scanner {
     }
     if (header->identity != identity_) {
       return fail(ErrorCode::kWrongIdentity,
-                  fmt::format("{} was written by node {} in another data directory, but this "
-                              "directory belongs to node {}. Restore the correct files",
-                              name, header->identity.node.value(), identity_.node.value()));
+                  fmt::format("{} was written in another data directory, by node {}. Restore this "
+                              "directory's own files. If they are lost, so is the directory. See "
+                              "docs/runbooks/members.md#a-dead-node",
+                              name, header->identity.node.value()));
     }
     return header;
   }

@@ -1,6 +1,7 @@
 """Startup errors produce a one-line message and a specific exit code."""
 
 import os
+import shutil
 import signal
 import socket
 import subprocess
@@ -166,6 +167,30 @@ def test_data_directory_of_another_node_is_rejected(
     result = run("kvstore", *args, folder=tmp_path)
     assert result.returncode == EXIT_STORAGE, (result.returncode, result.stderr)
     assert "node 1" in result.stderr
+
+
+def test_log_of_another_directory_is_rejected(start_cluster: StartCluster, tmp_path: Path) -> None:
+    own, other = start_cluster(nodes=1), start_cluster(nodes=1)
+    own.stop(1)
+    other.stop(1)
+    shutil.copytree(other.data_dir(1) / "wal", own.data_dir(1) / "wal", dirs_exist_ok=True)
+    result = run("kvstore", *NODE_ARGS, "--data-dir", str(own.data_dir(1)), folder=tmp_path)
+    assert_one_line_error(result, EXIT_STORAGE, "was written in another data directory")
+    assert "members.md#a-dead-node" in result.stderr
+
+
+def test_limit_on_virtual_memory_is_named(tmp_path: Path) -> None:
+    command = ("prlimit", f"--as={8 << 30}", find_binary("kvstore"), *NODE_ARGS)
+    result = capture(*command, timeout=30, cwd=tmp_path)
+    assert_one_line_error(result, EXIT_STORAGE, "ulimit -v")
+
+
+def test_inaccessible_data_directory_names_the_user(tmp_path: Path) -> None:
+    (tmp_path / "data").mkdir(mode=0o500)
+    unprivileged = ["setpriv", "--bounding-set=-dac_override"] if os.geteuid() == 0 else []
+    command = (*unprivileged, find_binary("kvstore"), *NODE_ARGS, "--data-dir", "data")
+    result = capture(*command, timeout=30, cwd=tmp_path)
+    assert_one_line_error(result, EXIT_STORAGE, f"User {os.geteuid()} must own this path")
 
 
 def test_wiped_node_is_rejected_if_replacement_is_disabled(
