@@ -94,6 +94,7 @@ py::dict stored_settings(const DirectoryState& self) {
   py::dict values;
   const kv::Keyspace& keyspace = value_or_throw(self.state())->keyspace();
   for (const kv::ClusterSetting& setting : kv::cluster_settings()) {
+    if (setting.is_report()) continue;
     if (const auto value = keyspace.named().get(kv::Space::kSetting, setting.name))
       values[py::str(setting.name)] = py::str(*value);
   }
@@ -193,7 +194,8 @@ void register_backup(py::module_& module) {
           "Number of keys at the applied index.")
       .def_property_readonly("users", &stored_users,
                              "Rules of each ACL user, except for an unchanged default user.")
-      .def_property_readonly("settings", &stored_settings, "Values that CONFIG SET has stored.")
+      .def_property_readonly("settings", &stored_settings,
+                             "Values that CONFIG SET has stored, without the times of backups.")
       .def(
           "replay",
           [](DirectoryState& self, const py::bytes& frames, Index index, WallMillis wall_ms) {

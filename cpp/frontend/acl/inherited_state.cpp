@@ -33,8 +33,8 @@ InheritedState InheritedState::of(const kv::StateMachine& state) {
     if (name != kv::kDefaultUser) found.users.insert(name);
   }
   for (const kv::ClusterSetting& setting : kv::cluster_settings()) {
-    const bool is_report = setting.name.starts_with("last-");  // such as the time of a backup
-    if (!is_report && kv::setting_text(state.keyspace(), setting.name) != setting.default_value)
+    if (setting.is_report()) continue;
+    if (kv::setting_text(state.keyspace(), setting.name) != setting.default_value)
       found.settings.emplace(setting.name);
   }
   return found;

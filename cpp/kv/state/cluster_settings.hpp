@@ -38,6 +38,9 @@ struct ClusterSetting {
   // Validates a value and returns the form that CONFIG GET reports. Errors: kInvalidArgument.
   Result<Bytes> (*normalize)(BytesView value);
   BytesView alias{};  // another name that Redis uses or once used
+
+  // Whether the value records an event, such as the time of a backup, and configures nothing.
+  [[nodiscard]] bool is_report() const { return name.starts_with("last-"); }
 };
 
 [[nodiscard]] std::span<const ClusterSetting> cluster_settings();

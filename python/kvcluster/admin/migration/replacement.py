@@ -118,8 +118,7 @@ def _read_users_and_settings(old: Path | None) -> tuple[dict[bytes, bytes], dict
         check_no_links(old.resolve())  # Opening the directory writes its lock files.
         state = _core.backup.Directory(str(old))
         state.apply_log()
-        # The times of the last backup and archive describe the old cluster.
-        return state.users, {k: v for k, v in state.settings.items() if not k.startswith("last-")}
+        return state.users, state.settings
     except (KvError, OSError) as error:
         raise ValueError(
             f"cannot read the users and stored settings in {old}: {error}. Nothing was changed. "
