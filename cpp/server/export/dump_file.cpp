@@ -21,7 +21,8 @@ constexpr const char* kDumpList = "dumps";
 // One large sync at the end would delay the syncs of the WAL. Redis uses the same step.
 constexpr std::uint64_t kDumpSyncBytes = 4U << 20U;
 
-fs::path temporary_path(const DumpFile& dump) { return dump.path.string() + ".tmp"; }
+// The node removes this file without a check. Backup jobs often use the plain suffix ".tmp".
+fs::path temporary_path(const DumpFile& dump) { return dump.path.string() + ".kvcluster.tmp"; }
 
 // Returns the file's line for kDumpList, or an empty string if the file cannot be read.
 std::string size_and_checksum(const fs::path& path) {

@@ -298,7 +298,7 @@ def test_root_takes_over_only_the_data_and_only_on_request(machine: Machine) -> 
     node = machine.start()
     assert machine.cli("", "set k v\nsave").split() == ["OK"] * 2
     stop(node)
-    (machine.directory / "dump.rdb.tmp").touch(0o600)
+    (machine.directory / "dump.rdb.kvcluster.tmp").touch(0o600)
     assert {path.stat().st_uid for path in machine.directory.rglob("*")} == {os.geteuid()}
     # A user namespace maps only the user who created it, who is root inside.
     user, owner = (999, 999) if IS_ROOT else (0, os.geteuid())

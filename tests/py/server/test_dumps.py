@@ -245,6 +245,14 @@ def test_other_dumps_are_moved_aside(single: LocalCluster, node: redis.Redis) ->
     assert dump.stat().st_mode & 0o777 == 0o640
 
 
+def test_temporary_copy_of_a_backup_job_is_kept(single: LocalCluster, node: redis.Redis) -> None:
+    copy = dump_of(single).with_name("dump.rdb.tmp")
+    copy.write_bytes(b"a copy")
+    node.save()
+    single.restart(1)
+    assert copy.read_bytes() == b"a copy"
+
+
 def test_dump_keeps_its_group(single: LocalCluster, node: redis.Redis) -> None:
     group = 4321 if os.geteuid() == 0 else min([*os.getgroups(), os.getegid()])
     node.save()

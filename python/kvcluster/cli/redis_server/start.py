@@ -114,7 +114,7 @@ def _start(arguments: Sequence[str]) -> None:
     dump = directory / files["dbfilename"]
     temporary = [f"{DATA_DIRECTORY}.loading", f"{DATA_DIRECTORY}.restored"]
     if files["dbfilename"]:
-        temporary.append(f"{dump.name}.tmp")
+        temporary.append(f"{dump.name}.kvcluster.tmp")
     aside = [
         path.name
         for name in ("imported", "replaced")
