@@ -44,6 +44,21 @@ Instant PasswordHistory::next_poll() const {
   return can_submit ? retry_at_ : Instant::max();
 }
 
+void PasswordHistory::watch_default_user() {
+  if (view_.state() == nullptr || !accepts_commands(view_.phase())) return replayed_until_.reset();
+  if (!replayed_until_) {
+    const NodeStatus status = view_.status();
+    if (std::ranges::none_of(status.members, [&](const auto& m) { return m.id == status.id; }))
+      return;
+    replayed_until_ = status.core.last_log.index;
+  }
+  access_.refresh(view_.state());
+  const bool is_open = access_.allows_anonymous();
+  if (!std::exchange(was_open_, is_open) || is_open || open_until_) return;
+  const Index locked_at = access_.find(kv::kDefaultUser)->revision();
+  if (locked_at > *replayed_until_) open_until_ = locked_at;
+}
+
 void PasswordHistory::list_inherited_state() {
   if (view_.state() == nullptr) return;
   // A leader may have truncated the log since.
@@ -58,6 +73,7 @@ void PasswordHistory::list_inherited_state() {
 }
 
 void PasswordHistory::poll(Instant now) {
+  watch_default_user();
   if (open_until_) list_inherited_state();
   if (now < next_poll()) return;
   if (step_ == Step::kIdle) {

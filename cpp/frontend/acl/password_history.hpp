@@ -6,7 +6,8 @@
 // hash is forgotten only afterwards, so a crash or a lost quorum merely delays the removal.
 //
 // Without a password, anybody may have created users or stored settings. A node that has data when
-// it gets its first password therefore lists them, once it has applied its log.
+// it gets its first password therefore lists them, once it has applied its log. The same holds
+// when ACL SETUSER gives the default user its first password, or turns that user off.
 //
 // Thread-safety: none.
 #pragma once
@@ -50,6 +51,7 @@ class PasswordHistory {
   // Remembers `hashes` and the configured passwords.
   void update(PasswordHashes hashes);
   void finish_removal();
+  void watch_default_user();
   void list_inherited_state();
 
   const NodeView& view_;
@@ -62,6 +64,10 @@ class PasswordHistory {
   PasswordHashes removing_;  // retired when the current attempt began
   std::optional<Index>
       open_until_;  // the end of the log at the first password, until it is applied
+  // The end of the log when this process began to serve as a member. Earlier entries are replayed
+  // in a restart, a join or a repair, and must not repeat a warning.
+  std::optional<Index> replayed_until_;
+  bool was_open_ = false;  // whether anonymous clients were allowed at the last poll
   Step step_ = Step::kIdle;
   Instant retry_at_{};
 };

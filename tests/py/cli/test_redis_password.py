@@ -115,6 +115,22 @@ def test_removal_survives_a_crash_without_quorum(machine: Machine) -> None:
     assert (accepting(machine, "second"), accepting(machine, "other")) == ([], [1, 2, 3])
 
 
+@pytest.mark.parametrize("rule", [">secret", "off"])
+def test_locking_the_default_user_names_earlier_users_once(machine: Machine, rule: str) -> None:
+    login = "--user spy --pass any"
+    node = machine.start("")
+    machine.await_reply("acl setuser spy on nopass +@all ~*", "OK")
+    assert machine.cli(f"acl setuser default {rule}") == "OK"
+    named = 'Users from before: "spy".'
+    wait_until(lambda: named in (machine.directory / "log").read_text(), "the warning")
+    assert named in machine.cli(f"{login} kv.status")
+    node.kill()  # The next start applies the change again.
+    node.wait()
+    machine.start("")
+    machine.await_reply(f"{login} set k v", "OK")
+    assert "first_password" not in machine.cli(f"{login} kv.status")
+
+
 def test_first_password_names_what_strangers_may_have_left(machine: Machine) -> None:
     node = machine.start("")
     machine.await_reply("acl setuser spy on nopass +@all ~*", "OK")
