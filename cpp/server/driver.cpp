@@ -58,9 +58,11 @@ Driver::Driver(settings::NodeOptions options, std::shared_ptr<NodeLog> log,
       election_log_(*log_),
       peer_tls_(peer_tls(options_)),
       clients_(*this, *log_, frontend::ClientIds(random.run_id)),
-      membership_(
-          io_, flush_queue_, options_, random, peer_tls_, *log_, clients_.presence(),
-          [this] { return frontend::needs_peer_secret(options_, clients_.allows_anonymous()); }),
+      membership_(io_, flush_queue_, options_, random, peer_tls_, *log_, clients_.presence(),
+                  [this] {
+                    return frontend::needs_peer_secret(options_,
+                                                       clients_.access().allows_anonymous_admin());
+                  }),
       workers_(
           io_, options_.snapshot_chunk_bytes,
           {options_.dump_file, options_.data_dir, options_.dump_link},
@@ -153,7 +155,7 @@ Status Driver::listen() {
     return clients_.evict_for(net::source_address(remote));
   };
   handlers.denial_for = [this](const std::string& remote) {
-    if (!options_.protected_mode || !clients_.allows_anonymous()) return BytesView();
+    if (!options_.protected_mode || !clients_.access().allows_anonymous()) return BytesView();
     const auto endpoint = parse_endpoint(remote);
     return endpoint && net::is_loopback(endpoint->host) ? BytesView() : kProtectedModeError;
   };

@@ -58,6 +58,14 @@ void AccessControl::update_default_user() {
       default_.passwords.push_back(hash);
     }
   }
+  const auto may_run = [this](const std::array<BytesView, 3>& args) {
+    const auto command = std::ranges::find(commands_, args[0], &kv::Command::name);
+    kv::Meter meter;
+    return command != commands_.end() &&
+           !kv::UserPermissions(default_.selectors, {command, 1}).check(**command, args, meter);
+  };
+  allows_anonymous_admin_ = allows_anonymous() && may_run({"kv.member", "remove", "1"}) &&
+                            may_run({"acl", "setuser", kv::kDefaultUser});
 }
 
 const kv::User* AccessControl::find(BytesView name) const {

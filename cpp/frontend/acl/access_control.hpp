@@ -55,6 +55,9 @@ class AccessControl {
   [[nodiscard]] bool is_local_login(BytesView name, BytesView password) const;
   // Returns true if new connections are logged in as the default user without a password.
   [[nodiscard]] bool allows_anonymous() const { return default_.enabled && default_.any_password; }
+  // Returns true if such a connection may also change the members and grant itself any permission.
+  // Only then does a stranger gain nothing by becoming a member.
+  [[nodiscard]] bool allows_anonymous_admin() const { return allows_anonymous_admin_; }
 
   // Returns nullptr for an unrestricted default user. Otherwise returns the same object until the
   // user's permissions change. Requires: the user exists.
@@ -71,6 +74,7 @@ class AccessControl {
   std::map<Bytes, Permissions, std::less<>> permissions_;  // cache, by user name
   std::uint64_t generation_ = 0;
   std::optional<Index> cut_off_at_;
+  bool allows_anonymous_admin_ = false;
   bool changed_ = false;
 };
 

@@ -91,10 +91,10 @@ class Clients final : public node::Clients, ClientHost {
   [[nodiscard]] Presence& presence() { return parts_.presence; }
   [[nodiscard]] const MemoryShare::Total& memory_total() const { return parts_.registry.memory(); }
   [[nodiscard]] const Parts& parts() const { return parts_; }
-  // Returns true if a new connection would be logged in without a password.
-  [[nodiscard]] bool allows_anonymous() {
+  // Returns the users as this node has applied them.
+  [[nodiscard]] const AccessControl& access() {
     parts_.access.refresh(view_.state());
-    return parts_.access.allows_anonymous();
+    return parts_.access;
   }
 
   // Called once, when a stopping node must no longer accept connections.

@@ -145,15 +145,15 @@ std::optional<Problem> passwords_differ(const MetricSource& source) {
   return Problem{fmt::format("The password differs between {}.", fmt::join(groups, " and "))};
 }
 
-bool needs_peer_secret(const settings::NodeOptions& options, bool allows_anonymous) {
+bool needs_peer_secret(const settings::NodeOptions& options, bool allows_anonymous_admin) {
   if (!options.peer_secret.empty() && !options.plain_peers) return false;
-  return !allows_anonymous || (!options.tls_ca_file.empty() &&
-                               options.tls_auth_clients == settings::TlsAuthClients::kYes);
+  return !allows_anonymous_admin || (!options.tls_ca_file.empty() &&
+                                     options.tls_auth_clients == settings::TlsAuthClients::kYes);
 }
 
 std::optional<Problem> no_peer_secret(const MetricSource& source) {
   if (source.status.members.size() <= 1 ||
-      !needs_peer_secret(source.parts.view.options(), source.parts.access.allows_anonymous()))
+      !needs_peer_secret(source.parts.view.options(), source.parts.access.allows_anonymous_admin()))
     return std::nullopt;
   return Problem{fmt::format("Node {} requires credentials from clients, but not from peers.",
                              source.status.id.value())};

@@ -13,8 +13,9 @@ namespace kvcluster::frontend {
 
 [[nodiscard]] std::optional<Problem> settings_differ(const MetricSource& source);
 [[nodiscard]] std::optional<Problem> passwords_differ(const MetricSource& source);
-// Whether clients need a password or a certificate, while peers need no secret.
-[[nodiscard]] bool needs_peer_secret(const settings::NodeOptions& options, bool allows_anonymous);
+// Whether administrators need a login or a certificate, while peers need no secret.
+[[nodiscard]] bool needs_peer_secret(const settings::NodeOptions& options,
+                                     bool allows_anonymous_admin);
 [[nodiscard]] std::optional<Problem> no_peer_secret(const MetricSource& source);
 [[nodiscard]] std::optional<Problem> extra_passwords(const MetricSource& source);
 [[nodiscard]] std::optional<Problem> setting_overridden(const MetricSource& source);

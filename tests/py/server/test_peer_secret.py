@@ -3,6 +3,8 @@
 import shutil
 from pathlib import Path
 
+import pytest
+
 from kvcluster import LocalCluster
 from tests.py.support.clusters import StartCluster
 
@@ -29,6 +31,23 @@ def test_stranger_cannot_join_after_a_password_is_set(start_cluster: StartCluste
     with cluster.node_client(1) as client:
         assert client.set("card", "4111")
         assert len(client.execute_command("KV.MEMBER", "LIST")) == 1
+
+
+@pytest.mark.parametrize("rules", ["off", "-@all", "-@admin", "-kv.member", "-acl resetkeys ~a:*"])
+def test_restricted_default_user_excludes_strangers(
+    start_cluster: StartCluster, rules: str
+) -> None:
+    cluster = start_cluster(nodes=1, faults=False)
+    with cluster.node_client(1) as client:
+        client.execute_command("ACL", "SETUSER", "default", *rules.split())
+    wait_for_refusal(cluster, cluster.start_joining())
+
+
+def test_cluster_grows_while_anybody_may_administer_it(start_cluster: StartCluster) -> None:
+    cluster = start_cluster(nodes=1, faults=False)
+    with cluster.node_client(1) as client:
+        client.execute_command("ACL", "SETUSER", "default", "-flushall", "-keys")
+    assert cluster.add_node() == 2
 
 
 def test_client_certificate_also_excludes_strangers(start_cluster: StartCluster) -> None:
@@ -78,3 +97,29 @@ def test_local_cluster_with_password_grows(start_cluster: StartCluster, tmp_path
     password.write_text("long-secret")
     cluster = start_cluster(nodes=1, faults=False, options={"requirepass-file": str(password)})
     assert cluster.add_node() == 2
+
+
+def test_new_member_does_not_repeat_the_first_password_warning(
+    start_cluster: StartCluster, tmp_path: Path
+) -> None:
+    secret = tmp_path / "secret"
+    secret.touch(mode=0o600)
+    secret.write_text("an oak, a harbour, eleven spoons\n")
+    cluster = start_cluster(faults=False, options={"peer-secret-file": str(secret)})
+
+    def warned() -> list[int]:
+        return sorted(e.node or 0 for e in cluster.timeline() if e.name == "first_password")
+
+    with cluster.client() as client:
+        client.execute_command("ACL", "SETUSER", "spy")
+    cluster.wait_for_convergence()
+    set_password(cluster)
+    cluster.wait_for(lambda: warned() == [1, 2, 3], what="the warnings")
+    new = cluster.start_joining()
+    cluster.wait_for(
+        lambda: any(e.node == new and e.name == "repaired" for e in cluster.timeline()),
+        what="the join",
+    )
+    with cluster.node_client(new) as client:
+        assert client.set("card", "4111")
+    assert warned() == [1, 2, 3]
