@@ -18,7 +18,7 @@
 namespace kvcluster::node {
 
 inline constexpr const char* kMembersNeedSecret =
-    "a node that requires a password or a client certificate admits no new or emptied member "
+    "a node that restricts anonymous clients admits no new or emptied member "
     "without a peer secret. Give all nodes the same --peer-secret-file, without --plain-peers. See "
     "docs/runbooks/rotating-secrets.md#add-a-peer-secret-to-a-running-cluster";
 
