@@ -26,7 +26,7 @@ class Terminal:
 
     def __call__(self, command: str) -> str:
         print(f"$ {command}")
-        return self._run(command)
+        return self.output(command)
 
     def wait_for(self, command: str) -> None:
         """Repeats a command until it succeeds."""
@@ -38,8 +38,9 @@ class Terminal:
         self.wait_for(f"{status} {container} | grep -x healthy")
 
     def succeeds(self, command: str) -> bool:
-        return self._run(f"if {command}; then echo done; fi").endswith("done")
+        return self.output(f"if {command}; then echo done; fi").endswith("done")
 
-    def _run(self, command: str) -> str:
+    def output(self, command: str) -> str:
+        """Runs a script without printing it."""
         setup = f'PATH="{Path(sys.executable).parent}:$PATH"; cd "{self.directory}"'
         return run(*self.docker.enter, "bash", "-ec", f"{setup}\n{command}").strip()

@@ -1,0 +1,114 @@
+"""A light web application with sessions, a rate limit, Celery jobs and idle connections.
+
+`python -m ... SECONDS` runs it against the comma-separated URLs in REDIS_URLS. Its redis-py
+clients never reconnect, so a closed connection or an error reply ends it with an exception.
+"""
+
+import itertools
+import os
+import random
+import sys
+import threading
+from concurrent.futures import FIRST_EXCEPTION, wait
+from contextlib import closing
+from functools import partial
+from pathlib import Path
+
+import celery
+import redis
+from redis.backoff import NoBackoff
+from redis.retry import Retry
+
+from tests.campaigns.harness.commands import python
+from tests.campaigns.harness.processes import Process, in_background
+
+URLS = os.environ["REDIS_URLS"].split(",")
+USERS = 10_000
+# Sessions and job results expire after this time, so the data then stops growing.
+EXPIRY_SECONDS = 600
+
+app = celery.Celery(broker=URLS[1], backend=URLS[1])
+app.conf.update(result_expires=EXPIRY_SECONDS)
+
+
+def double(number: int) -> int:
+    return 2 * number
+
+
+task = app.task(name="double")(double)
+
+
+def connect(url: str) -> redis.Redis:
+    return redis.Redis.from_url(
+        url, retry=Retry(NoBackoff(), 0), single_connection_client=True, socket_timeout=60
+    )
+
+
+def sessions(url: str, stop: threading.Event) -> int:
+    """Reads three sessions a second on one connection, and writes each one back."""
+    count = 0
+    with connect(url) as client:
+        connection_id = client.client_id()
+        while not stop.wait(1 / 3):
+            key = f"session:{random.randrange(USERS)}"
+            client.set(key, client.get(key) or os.urandom(500), ex=EXPIRY_SECONDS)
+            count += 1
+        assert client.client_id() == connection_id, "a session's connection was closed"
+    return count
+
+
+def short_connections(stop: threading.Event) -> int:
+    """Opens three connections a second, each for one transaction, as a PHP site does."""
+    count, urls = 0, itertools.cycle(URLS)
+    while not stop.wait(1 / 3):
+        key = f"rate:{random.randrange(USERS)}"
+        with redis.Redis.from_url(next(urls), retry=Retry(NoBackoff(), 0)) as client:
+            client.pipeline().incr(key).expire(key, 60).execute()
+        count += 1
+    return count
+
+
+def jobs(stop: threading.Event) -> int:
+    """Runs one job a second, and checks its result."""
+    count = 0
+    while not stop.wait(1):
+        assert task.delay(count).get(timeout=120) == 2 * count
+        count += 1
+    return count
+
+
+def idle_subscriber(url: str, stop: threading.Event) -> int:
+    """Subscribes, and sends nothing until the end, when it must still receive a message."""
+    with connect(url) as publisher, closing(publisher.pubsub()) as subscriber:
+        subscriber.subscribe(url)
+        assert subscriber.get_message(timeout=60)
+        connection_id = publisher.client_id()
+        stop.wait()
+        assert publisher.client_id() == connection_id, "an idle connection was closed"
+        publisher.publish(url, "end")
+        assert subscriber.get_message(timeout=60)["data"] == b"end"
+    return 1
+
+
+def main(seconds: float) -> None:
+    log = Path("worker.txt")
+    command = *python(), "-m", "celery", "--app", f"{__package__}.application", "worker"
+    parts = {
+        "session requests": [partial(sessions, url) for url in URLS],
+        "short connections": [short_connections],
+        "jobs": [jobs],
+        "idle subscribers": [partial(idle_subscriber, url) for url in URLS],
+    }
+    with (
+        Process(*command, "--concurrency=1", log=log, group=True),
+        in_background(*itertools.chain(*parts.values())) as futures,
+    ):
+        wait(futures, seconds, return_when=FIRST_EXCEPTION)
+    results = (future.result() for future in futures)
+    for name, tasks in parts.items():
+        print(f"{sum(itertools.islice(results, len(tasks))):,} {name}")
+    assert "Connection to broker lost" not in log.read_text(), f"See {log.resolve()}"
+
+
+if __name__ == "__main__":
+    main(float(sys.argv[1]))
