@@ -208,7 +208,8 @@ Status DataDirectory::read_identity(NodeId node) {
         ErrorCode::kWrongIdentity,
         fmt::format(
             "the data directory {0} belongs to node {1}, not to node {2}. To use "
-            "its data, set --id (KVSTORE_ID) to {1}. Otherwise give each node its own directory",
+            "its data, set --id (KVSTORE_ID) to {1}. Otherwise give node {2} an empty directory "
+            "of its own",
             path(), identity->node.value(), node.value()));
   }
   identity_ = *identity;

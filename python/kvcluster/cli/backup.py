@@ -426,4 +426,6 @@ def _first_data_dir(directory: Path) -> Path:
 
 def _describe(info: admin.BackupInfo) -> str:
     keys = format_count(info.keys, "key")
-    return f"{keys} as of entry {info.index} of term {info.term}, {format_time(info.time)}"
+    # A cluster has no time before its first write.
+    time = f", {format_time(info.time)}" if info.time.timestamp() else ""
+    return f"{keys} as of entry {info.index} of term {info.term}{time}"
