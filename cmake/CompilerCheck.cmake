@@ -3,9 +3,8 @@
 
 function(kv_compiler_error problem compiler_package advice)
   # The libraries cannot be searched without a compiler, so the command lists all of them.
-  set(packages ${compiler_package} libabsl-dev libasio-dev libb2-dev libcli11-dev libfmt-dev
-      libgoogle-perftools-dev liblmdb-dev liblua5.1-0-dev libspdlog-dev libssl-dev libxxhash-dev
-      nlohmann-json3-dev)
+  file(STRINGS "${CMAKE_CURRENT_FUNCTION_LIST_DIR}/debian_packages.txt" packages REGEX "-dev$")
+  list(PREPEND packages ${compiler_package})
   if(KVCLUSTER_BUILD_PYTHON)
     list(APPEND packages python3-dev)
   endif()

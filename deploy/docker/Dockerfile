@@ -31,11 +31,10 @@ ENV PIP_CERT=/etc/ssl/certs/ca-certificates.crt
 RUN echo "$EXTRA_CA_CERTS" >>"$PIP_CERT"
 # "source" compiles the wheel. "dist" uses the one that ./dev release wrote to dist/.
 ARG WHEEL_FROM=source
+COPY cmake/debian_packages.txt /tmp/
 RUN if [ "$WHEEL_FROM" != dist ]; then \
       apt-get update && apt-get install -y --no-install-recommends \
-        g++ cmake ninja-build libabsl-dev libasio-dev libb2-dev libcli11-dev libfmt-dev \
-        libgoogle-perftools-dev liblmdb-dev liblua5.1-0-dev libspdlog-dev libssl-dev libxxhash-dev \
-        nlohmann-json3-dev python3-dev; \
+        $(cat /tmp/debian_packages.txt) python3-dev; \
     fi
 WORKDIR /source
 COPY . .

@@ -32,13 +32,6 @@ def build_context(repository: Path) -> set[str]:
     return {pattern[1:] for pattern in patterns if pattern.startswith("!")}
 
 
-def test_image_build_packages_match_dev_script(dockerfile: str, repository: Path) -> None:
-    [listed] = re.findall(r"^build_packages=\(([^)]*)", (repository / "dev").read_text(), re.M)
-    [installed] = re.findall(r"--no-install-recommends +(g\+\+ .*);", dockerfile)
-    dev_only = {"ccache", "libgmock-dev", "libgtest-dev"}
-    assert set(installed.split()) - {"python3-dev"} == set(listed.split()) - dev_only
-
-
 @pytest.mark.full
 def test_image_copies_enough_to_configure_build(
     build_context: set[str], repository: Path, tmp_path: Path
@@ -53,10 +46,13 @@ def test_image_copies_enough_to_configure_build(
 
 
 def test_build_context_has_copied_files_and_licenses(
-    dockerfile: str, build_context: set[str]
+    dockerfile: str, build_context: set[str], repository: Path
 ) -> None:
     copied = set(" ".join(re.findall(r"^COPY (\w.*) \S+$", dockerfile, re.M)).split())
-    assert {"LICENSE", "licenses"} <= copied <= build_context
+    assert {"LICENSE", "licenses"} <= copied
+    for name in copied:
+        assert (repository / name).exists()
+        assert any(Path(name).is_relative_to(included) for included in build_context), name
 
 
 def test_chat_uses_same_image_as_deployment(repository: Path) -> None:

@@ -23,6 +23,7 @@ def test_help_builds_nothing(repository: Path, tmp_path: Path, command: str) -> 
 # Sources the functions of ./dev without running its main section.
 INSTALL_SCRIPT = r"""
 sed '/^trap finish EXIT/,$d' "$1/dev" >dev
+ln -s "$1/cmake" .
 source ./dev
 ensure_venv() { :; }
 pip() { printf '%s\n' "${!#}" >>installed; }
