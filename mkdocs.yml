@@ -47,6 +47,7 @@ nav:
       - Members: runbooks/members.md
       - Rotating secrets: runbooks/rotating-secrets.md
       - Backup and restore: runbooks/backup.md
+      - Dumps: runbooks/dumps.md
       - Lost quorum: runbooks/lost-quorum.md
       - A damaged single node: runbooks/damaged-node.md
       - Upgrades: runbooks/upgrades.md

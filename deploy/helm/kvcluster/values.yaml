@@ -70,7 +70,7 @@ persistence:
   size: 10Gi
   # Defaults to the global values, and then to the cluster's default class. "-" means no class.
   storageClass: ""
-  # Whether to skip the global values, as version 0.4.0 did.
+  # Whether to skip the global values, for a release whose StatefulSet names no class.
   ignoreGlobalStorageClass: false
 
 # Placement of the members on different hosts and zones: `required` or `preferred`.

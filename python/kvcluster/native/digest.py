@@ -2,7 +2,7 @@
 
 The state hash is a `blake2b_256` (RFC 7693) of all records. `MultisetHash` hashes records
 incrementally and in any order (MSet-Add-Hash; Clarke, Devadas, van Dijk, Gassend and Suh, ASIACRYPT
-2003). It is the state checksum of feature level 1. Later levels sum the faster XXH3 instead.
+2003). The state checksum works in the same way, but sums the faster XXH3.
 
 >>> len(blake2b_256(b"hello"))
 32

@@ -1,4 +1,4 @@
-"""Follows docs/installation.md on three containers that run systemd.
+"""Follows docs/runbooks/secured-setup.md and docs/installation.md on three systemd containers.
 
 Two hosts install the Debian package and one installs the tarball. Three other hosts install the
 last release in the same way, and follow docs/runbooks/upgrades.md. The proxy's unit comes from
