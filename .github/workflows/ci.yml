@@ -1,11 +1,12 @@
 # The checks and builds run ./dev commands, so failures can be reproduced locally. A tag such as
-# v1.2.3 also publishes the images and a release. See "Formats and releases" in CONTRIBUTING.md.
+# v1.2.3 also publishes the images, the chart and a release. See "Publishing" in CONTRIBUTING.md.
 name: CI
 
 on:
   push:
     branches: [main]
-    tags: ["v*"]
+    # The tags of ./dev gate, such as v0.11-election, are not releases.
+    tags: ["v[0-9]+.[0-9]+.[0-9]+"]
   pull_request:
   workflow_dispatch:
 
@@ -53,9 +54,11 @@ jobs:
       - run: ./dev ${{ matrix.command }}
 
   version:
-    name: Check the version and build the client
+    name: Check the version and build the portable files
     runs-on: ubuntu-24.04
     timeout-minutes: 10
+    outputs:
+      image: ${{ steps.pack.outputs.image }}
     steps:
       - uses: actions/checkout@v5
         with:
@@ -70,14 +73,19 @@ jobs:
           require test "$GITHUB_REF_NAME" = "v$version"
           require grep -qxF "version = \"$version\"" pyproject.toml
           require grep -qxF "version = \"$version+client\"" python/pyproject.toml
-          require grep -qxF "appVersion: $version" deploy/helm/kvcluster/Chart.yaml
           require grep -qF "## $version - " CHANGELOG.md
           require test -d "tests/data/golden/$version"
-      - name: Check that the registry is configured
-        if: github.ref_type == 'tag' && vars.IMAGE_REGISTRY == ''
+      - name: Check IMAGE_REGISTRY, and pack the chart and the Compose files
+        id: pack
+        if: github.ref_type == 'tag'
+        env:
+          REGISTRY: ${{ vars.IMAGE_REGISTRY }}
         run: |
-          echo "::error::Set the repository variable IMAGE_REGISTRY. See CONTRIBUTING.md."
-          exit 1
+          image=$(python3 .ci/release_deploy.py dist --version "${GITHUB_REF_NAME#v}" \
+            --registry "$REGISTRY" --repository "$GITHUB_REPOSITORY" \
+            --source-url "$GITHUB_SERVER_URL/$GITHUB_REPOSITORY/blob/$GITHUB_REF_NAME")
+          helm lint --strict dist/kvcluster-*-chart.tgz
+          echo "image=$image" >>"$GITHUB_OUTPUT"
       - name: Build the client wheel
         run: |
           python3 -m venv .venv
@@ -85,7 +93,7 @@ jobs:
       - uses: actions/upload-artifact@v6
         if: github.ref_type == 'tag'
         with:
-          name: dist-client
+          name: dist-portable
           path: dist/kvcluster*
           if-no-files-found: error
 
@@ -97,8 +105,9 @@ jobs:
     # Release binaries must be built on the same distribution as the image's base.
     container:
       image: debian:12
-      # The release runs a Docker daemon.
-      options: --init --privileged
+      # The release runs a Docker daemon. In a private cgroup namespace, the daemon could not enable
+      # controllers for its containers, because the root cgroup would hold processes.
+      options: --init --privileged --cgroupns=host
     strategy:
       matrix:
         runner: [ubuntu-24.04, ubuntu-24.04-arm]
@@ -124,15 +133,15 @@ jobs:
 
   # Only the following jobs have write permissions. They run no code from the repository.
   publish-images:
-    name: Publish the images
+    name: Publish the images and the chart
     if: github.event_name == 'push' && github.ref_type == 'tag'
-    needs: release
+    needs: [version, release]
     runs-on: ubuntu-24.04
     timeout-minutes: 30
     permissions:
       packages: write
     env:
-      REGISTRY: ${{ vars.IMAGE_REGISTRY }}
+      IMAGE: ${{ needs.version.outputs.image }}
     steps:
       - uses: actions/download-artifact@v7
         with:
@@ -141,7 +150,9 @@ jobs:
       - name: Log in
         env:
           TOKEN: ${{ github.token }}
-        run: podman login --username "$GITHUB_ACTOR" --password-stdin "$REGISTRY" <<<"$TOKEN"
+        run: |
+          podman login --username "$GITHUB_ACTOR" --password-stdin "${IMAGE%%/*}" <<<"$TOKEN"
+          helm registry login --username "$GITHUB_ACTOR" --password-stdin "${IMAGE%%/*}" <<<"$TOKEN"
       - name: Push both tags for both architectures
         run: |
           version=${GITHUB_REF_NAME#v}
@@ -153,13 +164,16 @@ jobs:
               podman manifest add "$kind" "docker-archive:$PWD/kvcluster-$version-$kind-$machine.tar"
             done
             # Docker's format keeps the health check, which the OCI format lacks.
-            podman manifest push --all --format v2s2 "$kind" \
-              "docker://$REGISTRY/${GITHUB_REPOSITORY,,}:$tag"
+            podman manifest push --all --format v2s2 "$kind" "docker://$IMAGE:$tag"
           done
+      # Helm appends the chart's name and version. Directly under the owner, the chart would
+      # overwrite the image.
+      - name: Push the chart
+        run: helm push kvcluster-*-chart.tgz "oci://$IMAGE/charts"
 
   # The wheels are release assets, because the name kvcluster on PyPI is not ours.
   publish-release:
-    name: Publish the packages and wheels
+    name: Publish the release files
     needs: publish-images
     runs-on: ubuntu-24.04
     timeout-minutes: 30
