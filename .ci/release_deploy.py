@@ -19,6 +19,13 @@ REGISTRY = r"[a-z0-9-]+((\.[a-z0-9-]+)+(:[0-9]+)?|:[0-9]+)"
 NAME_PART = r"[a-z0-9]+((\.|_|__|-+)[a-z0-9]+)*"
 # The Compose settings that build the image from a clone, each with its nested lines.
 LOCAL_SETTINGS = r"(?m)^( +)(build|pull_policy):.*\n(\1 .*\n)*"
+# A secret cannot be published, so the file that needs one says how to create it.
+CREATE_SECRETS = """\
+# Create the secrets once, and start the nodes:
+#   echo "REDIS_PASSWORD=$(openssl rand -hex 24)" >> .env
+#   mkdir -m 700 secrets && (umask 022; head -c 32 /dev/urandom | base64 > secrets/peer-secret)
+#   docker compose --file three-nodes.yaml up --wait
+"""
 
 
 def image_name(registry: str, repository: str) -> str:
@@ -58,6 +65,8 @@ def compose_files(version: str, image: str, source_url: str) -> dict[str, str]:
         text = re.sub(LOCAL_SETTINGS, "", path.read_text())
         text = text.replace(" docs/", f" {source_url}/docs/").replace(LOCAL_IMAGE, image)
         files[str(path.relative_to(DEPLOY / "docker"))] = text
+    three_nodes = "redis/three-nodes.yaml"
+    files[three_nodes] = files[three_nodes].replace("x-node:", CREATE_SECRETS + "x-node:", 1)
     return files
 
 

@@ -76,6 +76,17 @@ def test_compose_files_refer_to_nothing_in_a_clone(compose_files: dict[str, str]
         assert [word for word in (" docs/", "deploy/", "../", "localhost/") if word in text] == []
 
 
+def test_compose_files_say_how_to_create_their_secrets(compose_files: dict[str, str]) -> None:
+    secrets = [
+        (secret["file"], text)
+        for text in compose_files.values()
+        for secret in yaml.safe_load(text).get("secrets", {}).values()
+    ]
+    assert secrets
+    for path, text in secrets:
+        assert f"> {path}" in text
+
+
 @pytest.mark.parametrize(
     ("option", "advice"),
     [
