@@ -3,6 +3,7 @@
 import shutil
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
+from functools import partial
 
 import pytest
 
@@ -49,6 +50,10 @@ def stopped(start_cluster: StartCluster) -> LocalCluster:
     return cluster
 
 
+def is_ready(cluster: LocalCluster, node: int) -> bool:
+    return cluster.status(node).ready
+
+
 def assert_all_serve_the_data(cluster: LocalCluster) -> None:
     cluster.wait_for(lambda: all(cluster.status(n).ready for n in cluster.ids), what="all nodes")
     for node in cluster.ids:
@@ -79,7 +84,7 @@ def test_rolling_restart_keeps_the_data(
         for node in order:
             alone[node].close()
             cluster.restart(node)
-            cluster.wait_for(lambda n=node: cluster.status(n).ready, what=f"node {node}")
+            cluster.wait_for(partial(is_ready, cluster, node), what=f"node {node}")
             with cluster.node_client(node) as client:
                 assert client.get("order") == b"paid"
     assert_all_serve_the_data(cluster)

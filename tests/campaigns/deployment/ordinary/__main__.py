@@ -53,11 +53,12 @@ class Node:
     def log(self) -> str:
         return Terminal(self._docker, Path()).output(f"docker logs {self._name} 2>&1")
 
-    def sample(self) -> dict[str, int]:
-        counters = Path(f"/proc/{self._pid}/io").read_text()
-        written = int(counters.partition("\nwrite_bytes:")[2].split()[0])
-        return measure(self._pid, Path(f"/proc/{self._pid}/root/data")) | {
-            "written (KiB)": written // 1024,
+    def sample(self) -> dict[str, object]:
+        # /proc/PID/io would count a whole large folio for each small write.
+        block_io = self._docker("stats", "--no-stream", "--format={{.BlockIO}}", self._name)
+        return {
+            **measure(self._pid, Path(f"/proc/{self._pid}/root/data")),
+            "written": block_io.split()[-1],
             "log lines": len(self.log().splitlines()),
         }
 
@@ -104,9 +105,8 @@ def main() -> None:
             later = log.splitlines()[start_lines[node] :]
             failures += [f"{node.service}: {line}" for line in later if TROUBLE.search(line)]
         print(shell("docker compose logs backup; ls -l backups"))
-        shell(
-            "docker compose exec -T redis kvcluster backup verify - <backups/$(ls backups | tail -1)"
-        )
+        newest = max((output / "backups").glob("*.kvbackup"))
+        shell(f"docker compose exec -T redis kvcluster backup verify - <{newest}")
         print(shell("docker compose exec redis kvcluster status --check"))
     if failures:
         sys.exit("\n".join(f"FAIL: {failure}" for failure in failures))

@@ -9,6 +9,7 @@ import os
 import random
 import sys
 import threading
+from collections.abc import Callable
 from concurrent.futures import FIRST_EXCEPTION, wait
 from contextlib import closing
 from functools import partial
@@ -93,7 +94,7 @@ def idle_subscriber(url: str, stop: threading.Event) -> int:
 def main(seconds: float) -> None:
     log = Path("worker.txt")
     command = *python(), "-m", "celery", "--app", f"{__package__}.application", "worker"
-    parts = {
+    parts: dict[str, list[Callable[[threading.Event], int]]] = {
         "session requests": [partial(sessions, url) for url in URLS],
         "short connections": [short_connections],
         "jobs": [jobs],
