@@ -280,6 +280,8 @@ def test_cli_backup_verify_and_restore(tmp_path: Path) -> None:
 
     try:
         run("up", "--port", "0")
+        run("backup", "take", "sunday")
+        assert "1970" not in run("backup", "verify", "sunday")
         run("put", "greeting", "hello")
         created = kvcluster("backup", "take", "monday", cwd=tmp_path)
         assert created.returncode == 0, created.stderr
