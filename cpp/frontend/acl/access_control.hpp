@@ -56,7 +56,7 @@ class AccessControl {
   // Returns true if new connections are logged in as the default user without a password.
   [[nodiscard]] bool allows_anonymous() const { return default_.enabled && default_.any_password; }
   // Returns true if such a connection may also change the members and grant itself any permission.
-  // Only then does a stranger gain nothing by becoming a member.
+  // Otherwise an unauthenticated peer would gain permissions by becoming a member.
   [[nodiscard]] bool allows_anonymous_admin() const { return allows_anonymous_admin_; }
 
   // Returns nullptr for an unrestricted default user. Otherwise returns the same object until the

@@ -20,6 +20,7 @@ class ClusterProbe {
 
   // Does nothing unless this node has formed its cluster alone, and is still alone.
   void start();
+  // Whether start() found peers to ask. This stays true after they have answered.
   [[nodiscard]] bool started() const { return !answered_.empty(); }
   // Whether the node must not serve yet.
   [[nodiscard]] bool active() const;

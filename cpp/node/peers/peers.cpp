@@ -43,7 +43,7 @@ Status defer_new_member(const LocalMember& local, const replica::Hello& hello) {
                                             local.id().value(), hello.from.value()));
 }
 
-// An unused node tells an empty node, or a ClusterProbe, that it has no cluster worth keeping.
+// An unused node refuses an empty node or a ClusterProbe. kBusy would mean that it has a cluster.
 Status refuse_if_unused(const LocalMember& local, const replica::Hello& hello) {
   if (!local.is_unused() || hello.to == kNoNode || hello.cluster_id != replica::kNoCluster)
     return {};

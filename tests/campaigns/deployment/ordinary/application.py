@@ -1,7 +1,7 @@
 """A light web application with sessions, a rate limit, Celery jobs and idle connections.
 
 `python -m ... SECONDS` runs it against the comma-separated URLs in REDIS_URLS. Its redis-py
-clients never reconnect, so a closed connection or an error reply ends it with an exception.
+clients never retry, so a closed connection or an error reply ends it with an exception.
 """
 
 import itertools
@@ -46,7 +46,7 @@ def connect(url: str) -> redis.Redis:
 
 
 def sessions(url: str, stop: threading.Event) -> int:
-    """Reads three sessions a second on one connection, and writes each one back."""
+    """Reads three sessions per second on one connection, and writes each one back."""
     count = 0
     with connect(url) as client:
         connection_id = client.client_id()
@@ -59,7 +59,7 @@ def sessions(url: str, stop: threading.Event) -> int:
 
 
 def short_connections(stop: threading.Event) -> int:
-    """Opens three connections a second, each for one transaction, as a PHP site does."""
+    """Opens three connections per second, each for one transaction, as a PHP site does."""
     count, urls = 0, itertools.cycle(URLS)
     while not stop.wait(1 / 3):
         key = f"rate:{random.randrange(USERS)}"
@@ -70,7 +70,7 @@ def short_connections(stop: threading.Event) -> int:
 
 
 def jobs(stop: threading.Event) -> int:
-    """Runs one job a second, and checks its result."""
+    """Runs one job per second, and checks its result."""
     count = 0
     while not stop.wait(1):
         assert task.delay(count).get(timeout=120) == 2 * count
