@@ -286,11 +286,12 @@ class LmdbTree final : public Tree {
   }
 
   bool shrink_deleted(std::uint64_t bytes) override {
-    file_.reset();  // its threads must not touch the pages that are truncated
     int file = -1;
     struct stat info{};
-    return ::mdb_env_get_fd(handle_.get(), &file) == 0 && ::fstat(file, &info) == 0 &&
-           info.st_nlink == 0 && std::cmp_greater(info.st_size, bytes) &&
+    if (::mdb_env_get_fd(handle_.get(), &file) != 0 || ::fstat(file, &info) != 0) return false;
+    if (info.st_nlink != 0) return false;
+    file_.reset();  // its threads must not touch the pages that are truncated
+    return std::cmp_greater(info.st_size, bytes) &&
            ::ftruncate(file, info.st_size - static_cast<off_t>(bytes)) == 0;
   }
   Result<std::unique_ptr<TreeView>> begin_read() override {
