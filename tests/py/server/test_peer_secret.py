@@ -34,7 +34,7 @@ def test_stranger_cannot_join_after_a_password_is_set(start_cluster: StartCluste
 
 
 @pytest.mark.parametrize("rules", ["off", "-@all", "-@admin", "-kv.member", "-acl resetkeys ~a:*"])
-def test_restricted_default_user_excludes_strangers(
+def test_restricted_default_user_requires_the_secret(
     start_cluster: StartCluster, rules: str
 ) -> None:
     cluster = start_cluster(nodes=1, faults=False)
