@@ -12,6 +12,7 @@
 #include <cstdint>
 #include <cstdlib>
 #include <cstring>
+#include <initializer_list>
 #include <string_view>
 
 #include "testing/faults/disk_control.hpp"
@@ -97,16 +98,16 @@ thread_local DirectoryChange unsynced_change;
 
 FileId file_id_of(const struct stat& info) { return {info.st_dev, info.st_ino}; }
 
-void report(std::string_view first, std::string_view message, std::string_view second) {
+// Appends the concatenation of `parts` to the report, unless it was reported before.
+void report(std::initializer_list<std::string_view> parts) {
   const char* control = std::getenv(kControlVariable);
   if (control == nullptr) return;
   std::array<char, 4 * kMaxNameBytes> line;
   std::size_t size = 0;
-  for (const std::string_view part : {first, message, second, std::string_view("\n")}) {
-    const std::size_t count = std::min(part.size(), line.size() - size);
-    part.copy(line.data() + size, count);
-    size += count;
+  for (const std::string_view part : parts) {
+    size += part.copy(line.data() + size, line.size() - 1 - size);
   }
+  line[size++] = '\n';
   std::uint64_t hash = 14695981039346656037ULL;
   for (std::size_t i = 0; i < size; ++i) {
     hash = (hash ^ static_cast<unsigned char>(line[i])) * 1099511628211ULL;
@@ -128,10 +129,10 @@ void report(std::string_view first, std::string_view message, std::string_view s
 }
 
 // Reports an unsynced directory change, since the thread's next operation may depend on it.
-void check_directory_synced(std::string_view next) {
+void check_directory_synced(std::string_view operation, const Name& file) {
   if (unsynced_change.message == nullptr) return;
   const Lock lock;
-  report(unsynced_change.name.view(), unsynced_change.message, next);
+  report({unsynced_change.name.view(), unsynced_change.message, operation, file.view()});
   unsynced_change.message = nullptr;
 }
 
@@ -144,9 +145,10 @@ class SavedErrno {
   int saved_ = errno;
 };
 
-void on_directory_change(int dir_fd, const char* path, const char* message) {
+void on_directory_change(int dir_fd, const char* path, std::string_view operation,
+                         const char* message) {
   const Name name = normalized_name(path);
-  check_directory_synced(name.view());
+  check_directory_synced(operation, name);
   char directory[4096];
   const std::string_view full_path(path);
   const std::size_t slash = full_path.rfind('/');
@@ -186,7 +188,7 @@ void on_sync(int fd) {
     if (unsynced_change.directory == file) unsynced_change.message = nullptr;
     return;
   }
-  check_directory_synced(name_of(fd).view());
+  check_directory_synced("a sync of ", name_of(fd));
   const Lock lock;
   for (UnsyncedFile& entry : unsynced) {
     if (entry.used && entry.file == file) entry.used = false;
@@ -215,16 +217,17 @@ void on_rename(int to_dir_fd, const char* to) {
     for (const UnsyncedFile& entry : unsynced) {
       if (!entry.used) continue;
       const bool same_file = entry.file == file;
-      report(name.view(), " was named before a sync of ", same_file ? "it" : entry.name.view());
+      report({name.view(), " was named before a sync of ", same_file ? "it" : entry.name.view()});
     }
   }
-  on_directory_change(to_dir_fd, to,
+  on_directory_change(to_dir_fd, to, "a rename to ",
                       " was renamed into place, but its directory was not synced before ");
 }
 
 void on_remove(int dir_fd, const char* path) {
   const SavedErrno saved;
-  on_directory_change(dir_fd, path, " was removed, but its directory was not synced before ");
+  on_directory_change(dir_fd, path, "the removal of ",
+                      " was removed, but its directory was not synced before ");
 }
 
 }  // namespace kvcluster::faults
