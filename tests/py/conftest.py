@@ -127,6 +127,15 @@ def sandbox(tmp_path: Path) -> Sandbox:
 
 
 @pytest.fixture
+def peer_secret(tmp_path: Path) -> dict[str, str]:
+    """The option that gives a node a peer secret."""
+    secret = tmp_path / "peer-secret"
+    secret.touch(mode=0o600)
+    secret.write_text("an oak, a harbor and eleven spoons\n")
+    return {"peer-secret-file": str(secret)}
+
+
+@pytest.fixture
 def no_system_cas(monkeypatch: pytest.MonkeyPatch) -> None:
     """redis-py parses the system's CAs for each connection, which can outlast its timeout."""
     monkeypatch.setenv("SSL_CERT_FILE", os.devnull)

@@ -60,7 +60,7 @@ def test_client_certificate_also_excludes_strangers(start_cluster: StartCluster)
 
 
 def test_existing_cluster_serves_and_warns_but_admits_no_empty_member(
-    start_cluster: StartCluster, tmp_path: Path
+    start_cluster: StartCluster, peer_secret: dict[str, str]
 ) -> None:
     cluster = start_cluster(faults=False, options={"replace-lost-disk-seconds": 1})
     set_password(cluster)
@@ -79,11 +79,8 @@ def test_existing_cluster_serves_and_warns_but_admits_no_empty_member(
         what="the refusal",
     )
 
-    secret = tmp_path / "secret"
-    secret.touch(mode=0o600)
-    secret.write_text("an oak, a harbour, eleven spoons\n")
     for node in cluster.ids:
-        cluster.restart(node, options={"peer-secret-file": str(secret)})
+        cluster.restart(node, options=peer_secret)
     cluster.wait_for(
         lambda: any(e.node == 3 and e.name == "repaired" for e in cluster.timeline()),
         what="the rejoin",
@@ -100,12 +97,9 @@ def test_local_cluster_with_password_grows(start_cluster: StartCluster, tmp_path
 
 
 def test_new_member_does_not_repeat_the_first_password_warning(
-    start_cluster: StartCluster, tmp_path: Path
+    start_cluster: StartCluster, peer_secret: dict[str, str]
 ) -> None:
-    secret = tmp_path / "secret"
-    secret.touch(mode=0o600)
-    secret.write_text("an oak, a harbour, eleven spoons\n")
-    cluster = start_cluster(faults=False, options={"peer-secret-file": str(secret)})
+    cluster = start_cluster(faults=False, options=peer_secret)
 
     def warned() -> list[int]:
         return sorted(e.node or 0 for e in cluster.timeline() if e.name == "first_password")

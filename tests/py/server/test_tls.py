@@ -406,12 +406,9 @@ async def test_dead_node_does_not_hide_tls_error(
 
 
 def test_client_certificate_does_not_authenticate_peer(
-    start_cluster: StartCluster, tmp_path: Path
+    start_cluster: StartCluster, peer_secret: dict[str, str]
 ) -> None:
-    secret = tmp_path / "secret"
-    secret.touch(mode=0o600)
-    secret.write_text("an oak, a harbour, eleven spoons\n")
-    for flags in ({}, {"peer-secret-file": str(secret)}):
+    for flags in ({}, peer_secret):
         cluster = start_cluster(tls=True, faults=False, options=flags)
         trusted = cluster.authority.context(cluster.authority.issue("client"))
         with dial(cluster.port(1), trusted) as connection:

@@ -171,13 +171,11 @@ def test_deleting_user_closes_its_connections(shared_cluster: LocalCluster) -> N
 
 @pytest.mark.usefixtures("data_in_memory")
 def test_users_survive_failover_disk_loss_and_restart(
-    start_cluster: StartCluster, tmp_path: Path
+    start_cluster: StartCluster, peer_secret: dict[str, str]
 ) -> None:
-    secret = tmp_path / "secret"  # A restricted cluster admits an emptied member only with it.
-    secret.touch(mode=0o600)
-    secret.write_text("an oak, a harbour, eleven spoons\n")
+    # A restricted cluster admits an emptied member only with a peer secret.
     options = {"replace-lost-disk-seconds": 1, "retained-log-bytes": 0, "memtable-bytes": 5_000}
-    cluster = start_cluster(faults=False, options={**options, "peer-secret-file": str(secret)})
+    cluster = start_cluster(faults=False, options={**options, **peer_secret})
     set_user(cluster, "app", APP_RULES)
     set_user(cluster, "default", ["-@all", "+kv.status", "+kv.hash", "+kv.nodes"])
     leader = cluster.wait_for_leader()
