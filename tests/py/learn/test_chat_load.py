@@ -1,5 +1,6 @@
 """The chat load test and its violation checker."""
 
+import re
 import subprocess
 import sys
 import tomllib
@@ -104,7 +105,8 @@ def test_example_configuration_elects_node_3(repository: Path, tmp_path: Path) -
             )
             for other, port in enumerate(ports, start=1):
                 text = text.replace(str(5000 + other), str(port.number))
-            config = tmp_path / f"node{node}.toml"
+            config = tmp_path / f"demo/chat/node{node}.toml"
+            config.parent.mkdir(parents=True, exist_ok=True)
             config.write_text(text)
             process = subprocess.Popen(
                 [find_binary("kvstore"), "--config", config, "--log-file", f"node{node}.log"],
@@ -122,3 +124,7 @@ def test_example_configuration_elects_node_3(repository: Path, tmp_path: Path) -
             status = wait_until(status_under_node_3, "node 3 to lead", logs=logs)
     assert status.fields["heartbeat_ms"] == 800
     assert status.fields["election_timeout_min_ms"] == 2400
+    questions = (repository / "docs/course/questions.md").read_text()
+    [to_start_over] = re.findall(r"`rm -r (\S+)`", questions)
+    assert (tmp_path / to_start_over / "node-3").is_dir()
+    assert f"/{to_start_over}/" in (repository / ".gitignore").read_text().split()
