@@ -9,9 +9,12 @@ from typer.core import TyperCommand, TyperGroup
 _MAY_BE_EMPTY = ("key", "keys", "value")  # As in Redis.
 
 
-def _without_flag_types(parameters: list[Any]) -> list[Any]:
+def _without_types(parameters: list[Any]) -> list[Any]:
+    """Hides Python types, such as <list[str]>. An option with a value shows its metavar."""
     for parameter in parameters:
-        if getattr(parameter, "is_flag", False):
+        if parameter.param_type_name == "argument":
+            parameter.display_type_rich = lambda ctx: None  # Typer has no setting for this.
+        elif parameter.is_flag:
             parameter.metavar = ""
     return parameters
 
@@ -28,10 +31,10 @@ def _check_host_flag(context: Any, args: list[str]) -> None:
 
 
 class PlainGroup(TyperGroup):
-    """A group of commands whose help shows no type for flags."""
+    """A group of commands whose help shows no Python types."""
 
     def get_params(self, context: Any) -> list[Any]:
-        return _without_flag_types(super().get_params(context))
+        return _without_types(super().get_params(context))
 
     def parse_args(self, context: Any, args: list[str]) -> list[str]:
         _check_host_flag(context, args[:2])
@@ -42,7 +45,7 @@ class PlainUsage(TyperCommand):
     """A command that refuses empty arguments, and whose help shows KEY instead of {key}."""
 
     def get_params(self, context: Any) -> list[Any]:
-        return _without_flag_types(super().get_params(context))
+        return _without_types(super().get_params(context))
 
     def parse_args(self, context: Any, args: list[str]) -> list[str]:
         _check_host_flag(context, args)

@@ -3,6 +3,7 @@
 import io
 import os
 import pty
+import re
 import shlex
 import shutil
 import signal
@@ -102,11 +103,12 @@ def hostile() -> Iterator[HostileServer]:
         server.shutdown()
 
 
-def test_every_command_has_short_help_without_flag_types() -> None:
+def test_every_command_has_short_help_without_python_types() -> None:
     for path in COMMANDS:
         output = usage(f"{path} -h")
         assert "Usage" in output
         assert "bool" not in output.lower(), path
+        assert re.findall(r"<\S+>|\{\S+\}", output) == [], path
 
 
 def test_no_command_takes_the_host_flag_of_redis_cli_for_help() -> None:
