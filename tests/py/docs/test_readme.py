@@ -1,18 +1,26 @@
-"""Runs the examples in README.md, and checks its figures."""
+"""Runs the examples in README.md, and checks its figures. Nothing is built or installed."""
 
+import os
 import re
+import shlex
+import signal
+import subprocess
+import sys
+import tomllib
 from pathlib import Path
+from urllib.request import urlopen
 
 import pytest
-from typer.testing import CliRunner
+from PIL import Image, ImageSequence
 
 from bench.readme import with_figures
-from kvcluster.cli.app import app
+from kvcluster.process.ports import ReservedPort
 from tests.campaigns.harness.commands import capture
 from tests.py.support.docs_sandbox import Sandbox, code_blocks
 
 # Each block is identified by text that no other block contains.
-SWAP, DEV, TOUR, PYTHON = "image:", "./dev demo", "kvcluster up", "from kvcluster"
+DEV, DEMO, PYTHON, SWAP = "./dev demo", "observed:", "from kvcluster", "image:"
+INSTALL, PYTEST, NODES, CLIENTS = "pip install", "kv_cluster", "build/kvstore", "build/kv_client"
 
 
 @pytest.fixture(scope="module")
@@ -26,7 +34,9 @@ def block(blocks: list[str], mark: str) -> str:
 
 
 def test_every_block_is_tried(blocks: list[str]) -> None:
-    tried = [block(blocks, mark) for mark in (SWAP, DEV, TOUR, PYTHON)]
+    tried = [
+        block(blocks, mark) for mark in (DEV, DEMO, PYTHON, SWAP, INSTALL, PYTEST, NODES, CLIENTS)
+    ]
     assert sorted(tried) == sorted(blocks), "a new block needs a test of its own"
 
 
@@ -42,24 +52,82 @@ def test_dev_knows_the_commands(blocks: list[str], repository: Path) -> None:
         assert re.search(rf"^\s*{command}\b", known, re.MULTILINE), known
 
 
-def test_every_named_command_exists(repository: Path) -> None:
-    page = (repository / "README.md").read_text()
-    named = set(re.findall(r"(?:^|`)kvcluster ((?:demo )?[a-z]+)\b", page, re.MULTILINE))
-    assert {"up", "lab", "demo interactive"} <= named
-    for words in named:
-        done = CliRunner().invoke(app, [*words.split(), "--help"])
-        assert done.exit_code == 0, (words, done.output)
+@pytest.mark.usefixtures("data_in_memory")
+def test_the_demo_prints_the_quoted_lines(blocks: list[str], sandbox: Sandbox) -> None:
+    def without_numbers(text: str) -> list[str]:
+        return re.sub(r"[0-9a-f]{16}|\d+(?:\.\d+)?", "N", text).splitlines()
+
+    output = sandbox.run("source .venv/bin/activate; COLUMNS=200 kvcluster demo failover")
+    remaining = iter(without_numbers(output))
+    for line in without_numbers(block(blocks, DEMO)):
+        assert line in remaining, output  # Consumes the lines, and so checks their order.
 
 
-def test_the_tour(blocks: list[str], sandbox: Sandbox) -> None:
-    lines = sandbox.run_with_cluster(block(blocks, TOUR)).splitlines()
-    assert "hello" in lines, "what redis-cli reads"
-    assert "1" in lines, "what redis-cli counts"
-    assert "stopped nodes 1, 2 and 3" in lines
+def test_the_python_program_prints_a_state_hash(blocks: list[str], sandbox: Sandbox) -> None:
+    assert re.fullmatch(r"[0-9a-f]{64}\n", sandbox.python(block(blocks, PYTHON)))
 
 
-def test_the_python_program(blocks: list[str], sandbox: Sandbox) -> None:
-    assert sandbox.python(block(blocks, PYTHON)) == "b'2'\n"
+def test_the_installation_names_existing_files_and_extras(
+    blocks: list[str], repository: Path
+) -> None:
+    [packages] = re.findall(r"\$\(cat (\S+)\)", block(blocks, INSTALL))
+    assert "liblmdb-dev" in (repository / packages).read_text().split()
+    [extra] = re.findall(r"pip install '\.\[(\w+)\]'", block(blocks, INSTALL))
+    project = tomllib.loads((repository / "pyproject.toml").read_text())["project"]
+    requirements = " ".join(project["optional-dependencies"][extra])
+    assert "uvicorn" in requirements, "the lab needs it"
+    assert "matplotlib" in requirements, "the notebooks need it"
+
+
+def test_the_lab_command_serves_its_page(blocks: list[str], tmp_path: Path) -> None:
+    program, *arguments = shlex.split(block(blocks, INSTALL).splitlines()[-1], comments=True)
+    with subprocess.Popen(
+        [sys.executable, "-m", program, *arguments],
+        env=os.environ | {"BROWSER": "true", "TMPDIR": str(tmp_path)},
+        stdout=subprocess.PIPE,
+        text=True,
+    ) as lab:
+        assert lab.stdout is not None
+        try:
+            with urlopen(lab.stdout.readline().removeprefix("lab: ").strip()) as response:
+                assert b"Kill leader" in response.read()
+        finally:
+            lab.send_signal(signal.SIGINT)
+            lab.communicate()
+
+
+def test_the_pytest_example_passes(blocks: list[str], sandbox: Sandbox) -> None:
+    (sandbox.folder / "test_app.py").write_text(block(blocks, PYTEST))
+    assert "1 passed" in sandbox.run(f'"{sys.executable}" -m pytest test_app.py')
+
+
+def test_the_native_binaries_serve_both_clients(blocks: list[str], sandbox: Sandbox) -> None:
+    read = "from kvcluster import Client; Client(['127.0.0.1:{}'], timeout=60).get('a')"
+    wait = "".join(f'"{sys.executable}" -c "{read.format(port)}"\n' for port in (9001, 9002, 9003))
+    script = f"trap 'kill $(jobs -p); wait' ERR\n{block(blocks, NODES)}{wait}"
+    script += f"{block(blocks, CLIENTS)}wait"
+    # Node IDs follow the order of the ports.
+    ports = sorted((ReservedPort() for _ in range(3)), key=lambda port: port.number)
+    script = re.sub(r"\b900([123])\b", lambda match: str(ports[int(match[1]) - 1].number), script)
+    try:
+        output = sandbox.run(script)
+    finally:
+        for port in ports:
+            port.release()
+    assert {"OK", "hello"} <= set(output.splitlines())
+
+
+def test_the_animation_has_at_most_one_megabyte(repository: Path) -> None:
+    assert (repository / "docs/course/lab.gif").stat().st_size <= 1_000_000
+
+
+@pytest.mark.full
+def test_the_script_records_an_animation(repository: Path, tmp_path: Path) -> None:
+    animation = tmp_path / "lab.gif"
+    done = capture(sys.executable, repository / ".ci/record_lab.py", animation)
+    assert done.returncode == 0, done.stderr
+    with Image.open(animation) as image:
+        assert len(list(ImageSequence.Iterator(image))) >= 5, "one frame for each caption"
 
 
 def test_figures_agree_with_the_benchmark_results(repository: Path) -> None:
