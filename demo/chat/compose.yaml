@@ -10,8 +10,7 @@ x-node: &node
   # The nodes listen on the host's loopback interface, so they need no password.
   # podman-compose 1.0.3 (Debian 12) mishandles this mode. Install a current version with pip.
   network_mode: host
-  # The debug log shows each delivered message and heartbeat.
-  command: kvstore --config /etc/kvcluster/node.toml --log-level debug
+  command: kvstore --config /etc/kvcluster/node.toml
 
 services:
   node1:
