@@ -17,9 +17,10 @@ from kvcluster.errors import KvError
 from kvcluster.learn.demo.catalog import DEMOS
 from kvcluster.learn.demo.failover import FailoverDemo
 from kvcluster.learn.demo.script import Demo, StepResult, new_evidence_directory
-from kvcluster.learn.gate.points import Verdict, create_tag, source_tree
+from kvcluster.learn.gate.points import Verdict, create_tag
 from kvcluster.learn.gate.week11 import Week11
 from kvcluster.learn.gate.week12 import Week12
+from kvcluster.learn.source_tree import source_tree
 
 app = typer.Typer(
     cls=PlainGroup, help="Run a demonstration on a temporary cluster.", no_args_is_help=True
@@ -162,7 +163,7 @@ def report(
 def _run(demo: Demo) -> Demo:
     try:
         demo.run(_print_step)
-    except KvError as error:
+    except (KvError, ImportError) as error:
         show.line(f"{demo.name} could not run: {error}")
     return demo
 

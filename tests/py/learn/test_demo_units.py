@@ -115,5 +115,20 @@ def test_report_shows_failure(tmp_path: Path) -> None:
     assert "not measured" in text
 
 
+def test_next_steps_are_the_first_problems_of_the_roadmap(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.chdir(tmp_path)
+    assert FailoverDemo(tmp_path).report().endswith("See `docs/roadmap.md` in the source tree.\n")
+    for name in ("pyproject.toml", "demo/failover.md", "docs/roadmap.md"):
+        Path(name).parent.mkdir(exist_ok=True)
+        Path(name).touch()
+    Path("docs/roadmap.md").write_text(
+        "# Roadmap\n\n- See also.\n\n## A\n\n- One [long\n  wait](a.md#b).\n- Two.\n\n"
+        "## B\n\n- Three.\n- Four.\n"
+    )
+    assert FailoverDemo(tmp_path).report().endswith(":\n\n- One long wait.\n- Two.\n- Three.\n")
+
+
 def test_vote_rules_check_passes() -> None:
     assert "one vote per term" in check_vote_rules()

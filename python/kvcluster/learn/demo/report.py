@@ -1,10 +1,13 @@
 """The one-page report: architecture, measurements and next steps."""
 
+import re
 from collections.abc import Iterator
 from datetime import UTC, datetime
 
+from kvcluster.errors import KvError
 from kvcluster.learn.demo.measure import BENCHMARK, Measurements
 from kvcluster.learn.demo.script import Demo
+from kvcluster.learn.source_tree import source_tree
 from kvcluster.text.tables import markdown_table
 
 _TEMPLATE = """\
@@ -39,10 +42,9 @@ and perform no I/O. The nodes maintain checksums of the log and the state, and c
 
 ## Next steps
 
-- Reduce the checkpoint size of large sorted sets.
-- Compact the checkpoint file without stalling writes, even on a nearly full disk.
-- Extend the linearizability checker to expiry, key ranges and scans.
+{next_steps}
 """
+_NEXT_STEPS = 3
 
 
 def report_text(demo: Demo, measured: Measurements) -> str:
@@ -59,7 +61,23 @@ def report_text(demo: Demo, measured: Measurements) -> str:
         measurements="\n".join(markdown_table(("metric", "value"), _metrics(measured))),
         steps="\n".join(markdown_table(("", "step", "observed", "result"), steps)),
         hashes=hashes,
+        next_steps=_next_steps(),
     )
+
+
+def known_problems(roadmap: str) -> list[str]:
+    """Returns the list items below the roadmap's headings, each as one line without links."""
+    items = re.findall(r"^- (.+(?:\n  .+)*)", roadmap.partition("\n## ")[2], re.MULTILINE)
+    return [re.sub(r"\[(.+?)\]\(.+?\)", r"\1", " ".join(item.split())) for item in items]
+
+
+def _next_steps() -> str:
+    try:
+        problems = known_problems((source_tree() / "docs/roadmap.md").read_text())
+    except (KvError, OSError):  # The installed package does not include the documentation.
+        return "See `docs/roadmap.md` in the source tree."
+    items = "\n".join(f"- {problem}" for problem in problems[:_NEXT_STEPS])
+    return f"Fix the most serious problems in `docs/roadmap.md`:\n\n{items}"
 
 
 def _metrics(measured: Measurements) -> Iterator[tuple[str, str]]:

@@ -50,15 +50,6 @@ class Gate(ABC):
         return verdicts
 
 
-def source_tree() -> Path:
-    """Returns the project root at or above the working directory, or raises KvError."""
-    cwd = Path.cwd()
-    for directory in (cwd, *cwd.parents):
-        if (directory / "demo/failover.md").exists() and (directory / "pyproject.toml").exists():
-            return directory
-    raise KvError(f"{cwd} is not in the project's source tree. Run the gate from a checkout")
-
-
 def create_tag(repository: Path, name: str, message: str) -> str:
     """Creates an annotated tag unless it exists or the tree is dirty. Returns a status line."""
 

@@ -13,7 +13,8 @@ from kvcluster.learn.demo.measure import (
     wait_for_failover,
 )
 from kvcluster.learn.demo.script import require
-from kvcluster.learn.gate.points import Gate, Verdict, source_tree
+from kvcluster.learn.gate.points import Gate, Verdict
+from kvcluster.learn.source_tree import source_tree
 from kvcluster.native.binaries import find_binary
 from kvcluster.process.timeline import leaders_by_term, leaders_text
 from kvcluster.testing.local_cluster import LocalCluster

@@ -5,7 +5,8 @@ from collections.abc import Callable
 
 from kvcluster.learn.demo.failover import FailoverDemo
 from kvcluster.learn.demo.script import require
-from kvcluster.learn.gate.points import Gate, Verdict, source_tree
+from kvcluster.learn.gate.points import Gate, Verdict
+from kvcluster.learn.source_tree import source_tree
 
 _MAX_REPORT_LINES = 80  # one page
 
@@ -58,6 +59,7 @@ class Week12(Gate):
         report = (self.evidence / "report.md").read_text()
         for part in ("## Architecture", "## Measurements", "election time", "## Next steps"):
             require(part in report, f"the report lacks {part!r}")
+        require("\n- " in report.partition("## Next steps")[2], "the report lists no next step")
         lines = len(report.splitlines())
         require(lines <= _MAX_REPORT_LINES, f"the report has {lines} lines, more than one page")
         return f"report.md has {lines} lines with architecture, measurements and next steps"
