@@ -29,6 +29,14 @@ def test_demo_requires_only_kvstore(source_env: dict[str, str], tmp_path: Path) 
     assert result.returncode == 0, result.stdout + result.stderr
 
 
+def test_demo_reports_missing_module_before_its_first_step(
+    source_env: dict[str, str], tmp_path: Path
+) -> None:
+    result = run("-m", "kvcluster", "demo", "concurrent", env=source_env, cwd=tmp_path)
+    assert result.returncode == 1
+    assert result.stdout.startswith("concurrent could not run: this needs the native module")
+
+
 @pytest.mark.parametrize(
     "statement",
     ["from kvcluster import Node", "import kvcluster.native.raft", "import kvcluster.admin.backup"],

@@ -47,6 +47,7 @@ class ConcurrentDemo(Demo):
 
     name = "concurrent"
     proves = "concurrent writes are applied exactly once and in a single order"
+    needs_native_module = True
 
     start = start_nodes
 
@@ -111,7 +112,7 @@ class ConcurrentDemo(Demo):
         "the recorded history is linearizable",
     )
     def check_history(self) -> str:
-        # Imported here because no other step needs the native module.
+        # Imported here because the other demonstrations must load without the native module.
         from kvcluster.native.check import Finding, check, check_by_index
 
         history = History()

@@ -20,6 +20,7 @@ from collections.abc import Callable, Mapping
 from contextlib import ExitStack
 from dataclasses import asdict, dataclass
 from datetime import UTC, datetime
+from importlib import import_module
 from pathlib import Path
 from typing import Any, ClassVar
 
@@ -88,6 +89,7 @@ class Demo:
         name: The subcommand of `kvcluster demo`. The subclass's docstring is its help text.
         proves: The property that a passing run demonstrates.
         cluster_options: Keyword arguments for `LocalCluster`.
+        needs_native_module: Whether a step imports the native module, which `./dev demo` omits.
         notes: Extra output lines of the current step.
         cleanup: Callbacks to run when the demonstration ends.
     """
@@ -95,6 +97,7 @@ class Demo:
     name: ClassVar[str]
     proves: ClassVar[str]
     cluster_options: ClassVar[Mapping[str, Any]] = {}
+    needs_native_module: ClassVar[bool] = False
 
     def __init__(self, evidence: Path) -> None:
         self.evidence = evidence
@@ -120,7 +123,10 @@ class Demo:
 
         Raises:
             KvError: The cluster did not start.
+            ImportError: The native module is needed and missing. No step has run.
         """
+        if self.needs_native_module:
+            import_module("kvcluster._core")
         start = time.monotonic()
         self.evidence.mkdir(parents=True, exist_ok=True)
         # Detached nodes do not receive Ctrl-C, so client threads can finish their calls.
