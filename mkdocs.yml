@@ -83,12 +83,14 @@ nav:
       - Comparison with the Raft paper: internals/raft-comparison.md
       - Testing: internals/testing.md
   - Demos and course:
+      - Course requirements: course/requirements.md
       - Demonstrations: course/demonstrations.md
       - Raft in pictures: course/pictures.md
       - Lab: course/lab.md
       - Chat: course/chat.md
       - Demo FAQ: course/questions.md
       - Acceptance gates: course/gates.md
+      - Month 3 report: course/report.md
       - Notebooks:
           - notebooks/README.md
           - A failover: notebooks/01_failover.md
