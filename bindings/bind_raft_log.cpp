@@ -31,7 +31,7 @@ void register_configuration(py::module_& module) {
       .value("INCOMING", MemberRole::kIncoming)
       .value("OUTGOING", MemberRole::kOutgoing)
       .finalize();
-  value_class(module, "Member", "One member of a cluster.",
+  value_class(module, "ConfigurationMember", "One member of a Configuration.",
               required("id", &Member::id, "Node ID, at least 1."),
               optional("role", &Member::role, "VOTER by default."),
               optional("incarnation", &Member::incarnation,

@@ -32,7 +32,7 @@ std::optional<std::string> OwnedNode::failed() const {
   return failure ? std::optional(failure->message()) : std::nullopt;
 }
 
-frontend::NodeStatus OwnedNode::status() const { return value_or_throw(node().status()); }
+std::string OwnedNode::status_json() const { return value_or_throw(node().status_json()); }
 
 std::string OwnedNode::why() const { return value_or_throw(node().why()); }
 

@@ -27,7 +27,7 @@ class OwnedNode {
   [[nodiscard]] server::Server& node() const;
 
   [[nodiscard]] std::optional<std::string> failed() const;
-  [[nodiscard]] frontend::NodeStatus status() const;
+  [[nodiscard]] std::string status_json() const;
   [[nodiscard]] std::string why() const;
 
  private:

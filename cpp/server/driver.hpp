@@ -46,6 +46,7 @@ class Driver final : public frontend::LocalNode, node::Machine, node::Observer {
   void run_remaining_tasks();
 
   [[nodiscard]] node::Node& node() override { return node_; }
+  [[nodiscard]] const frontend::Parts& parts() const { return clients_.parts(); }
 
   // Reopens the log file and reloads the TLS certificate and the password file.
   void reload();

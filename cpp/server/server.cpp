@@ -13,6 +13,7 @@
 
 #include "node/quota.hpp"
 #include "server/driver.hpp"
+#include "server/http_endpoints.hpp"
 
 namespace kvcluster::server {
 namespace {
@@ -35,6 +36,8 @@ Error with_advice(const Error& error, const settings::NodeOptions& options) {
       fmt::format("{}. Make {} MiB free for this node, and restart it. Do not delete files in {}",
                   error.context, (needed >> 20U) + 1, options.data_dir)};
 }
+
+auto stopped_error() { return fail(ErrorCode::kClosed, "the node has stopped"); }
 
 }  // namespace
 
@@ -74,13 +77,17 @@ struct Server::Impl {
   // Runs `function` on the event loop and waits for its result.
   // Errors: kClosed, kCorruption.
   template <typename T>
-  Result<T> query(std::function<T(const Driver&)> function) const {
+  Result<T> query(std::function<Result<T>(const Driver&)> function) const {
     auto promise = std::make_shared<std::promise<Result<T>>>();
     auto future = promise->get_future();
     if (!post([promise, function = std::move(function)](const Driver& target) {
-          promise->set_value(kv::catch_corruption([&] { return Result<T>(function(target)); }));
+          promise->set_value(kv::catch_corruption([&]() -> Result<T> {
+            // A task can run after the node has closed its store.
+            if (target.phase() == node::Phase::kStopped) return stopped_error();
+            return function(target);
+          }));
         })) {
-      return fail(ErrorCode::kClosed, "the node has stopped");
+      return stopped_error();
     }
     return future.get();
   }
@@ -166,6 +173,22 @@ Result<frontend::NodeStatus> Server::status() const {
 
 Result<std::string> Server::why() const {
   return impl_->query<std::string>([](const Driver& driver) { return driver.why(); });
+}
+
+Result<std::string> Server::status_json() const {
+  return impl_->query<std::string>(
+      [](const Driver& driver) { return serve_endpoint("/status", driver.parts()).body; });
+}
+
+Result<StateHash> Server::state_hash() const {
+  return impl_->query<StateHash>([](const Driver& driver) -> Result<StateHash> {
+    const kv::StateMachine* const state = driver.state();
+    if (state == nullptr) {
+      return fail(ErrorCode::kUnavailable, "the node has no data yet: " + driver.why());
+    }
+    return StateHash{
+        .index = state->applied(), .state = state->full_digest(), .keys = state->key_count()};
+  });
 }
 
 void Server::reload() {

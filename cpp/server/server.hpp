@@ -8,6 +8,7 @@
 #include <functional>
 #include <memory>
 #include <optional>
+#include <string>
 
 #include "base/result.hpp"
 #include "base/time.hpp"
@@ -15,6 +16,13 @@
 #include "settings/node_options.hpp"
 
 namespace kvcluster::server {
+
+// The fields of KV.HASH FULL.
+struct StateHash {
+  Index index;
+  Digest state;
+  std::uint64_t keys = 0;
+};
 
 // Thread-safety: all methods are thread-safe, but must not race with the destructor.
 class Server {
@@ -60,6 +68,11 @@ class Server {
   // returns the diagnosis that KV.WHY reports. Errors: kClosed.
   [[nodiscard]] Result<frontend::NodeStatus> status() const;
   [[nodiscard]] Result<std::string> why() const;
+  // Returns the fields of KV.STATUS as JSON. Errors: kClosed.
+  [[nodiscard]] Result<std::string> status_json() const;
+  // Blocks the event loop while it reads all data.
+  // Errors: kClosed, kCorruption, kUnavailable (the node has not joined a cluster yet).
+  [[nodiscard]] Result<StateHash> state_hash() const;
   // Transfers leadership to `to`, or to the best follower for kNoNode. Does nothing on a follower.
   void transfer_leadership(NodeId to);
   // Reopens the log file and reloads the TLS certificate and the password file.

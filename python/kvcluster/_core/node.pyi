@@ -1,8 +1,7 @@
 from enum import Enum
-from typing import Final, TypeVar, dataclass_transform
+from typing import TypeVar, dataclass_transform
 
-from kvcluster._core.raft import CoreStatus, MemberRole
-from kvcluster._core.state import Digests, Limits
+from kvcluster._core.state import Limits
 
 _T = TypeVar("_T")
 
@@ -26,16 +25,6 @@ class TlsAuthClients(Enum):
 class LogFormat(Enum):
     TEXT = ...
     JSON = ...
-
-class Phase(Enum):
-    BOOTSTRAPPING = ...
-    SERVING = ...
-    REPAIRING = ...
-    FENCED = ...
-    TRANSFERRING = ...
-    DRAINING = ...
-    STOPPING = ...
-    STOPPED = ...
 
 @_value
 class PeerAddress:
@@ -130,74 +119,14 @@ class NodeOptions:
     @property
     def given_settings(self) -> list[str]: ...
 
-class MemberStatus:
-    id: Final[int]
-    role: Final[MemberRole]
-    peer_address: Final[str]
-    client_address: Final[str]
-    priority: Final[int]
-    connected: Final[bool]
-
-class StateHashStatus:
-    verified: Final[int]
-    comparisons: Final[int]
-    mismatches: Final[int]
-    diverged: Final[bool]
-    history_diverged: Final[bool]
-
-class ColdReads:
-    waits: Final[int]
-    wait_time_us: Final[int]
-    page_faults: Final[int]
-
-class StorageStatus:
-    wal_bytes: Final[int]
-    logged_bytes: Final[int]
-    memtable_bytes: Final[int]
-    log_memory_bytes: Final[int]
-    dirty_page_bytes: Final[int]
-    write_stalls: Final[int]
-    cold_reads: Final[ColdReads]
-    checkpoint_index: Final[int]
-    checkpoints: Final[int]
-    snapshots_sent: Final[int]
-    snapshots_installed: Final[int]
-    scrubs: Final[int]
-    scrubbed_bytes: Final[int]
-    syncs: Final[int]
-    sync_time_us: Final[int]
-    inline_batches: Final[int]
-    queued_batches: Final[int]
-    free_disk_bytes: Final[int]
-    required_disk_bytes: Final[int]
-    data_bytes: Final[int]
-    max_data_bytes: Final[int]
-    quota_exceeded: Final[bool]
-
-class NodeStatus:
-    id: Final[int]
-    cluster_id: Final[bytes]
-    phase: Final[Phase]
-    uptime_us: Final[int]
-    members: Final[tuple[MemberStatus, ...]]
-    core: Final[CoreStatus]
-    hashes: Final[Digests]
-    hash_status: Final[StateHashStatus]
-    cluster_time_ms: Final[int]
-    sessions: Final[int]
-    pending_requests: Final[int]
-    storage: Final[StorageStatus]
-    tls_days_left: Final[int | None]
-    tls_expires_soon: Final[bool]
-    tls_failures: Final[int]
-
 class Node:
     def __init__(self, options: NodeOptions) -> None: ...
     def stop(self) -> None: ...
     def stop_now(self) -> None: ...
     def wait_for(self, timeout_ms: int) -> bool: ...
     def transfer_leadership(self, to: int) -> None: ...
-    def status(self) -> NodeStatus: ...
+    def status_json(self) -> str: ...
+    def full_hash(self) -> tuple[int, str, int]: ...
     def why(self) -> str: ...
     @property
     def failed(self) -> str | None: ...

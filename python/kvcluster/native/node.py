@@ -8,6 +8,7 @@ One process can run several nodes. A forked child cannot use its parent's nodes.
 
 from __future__ import annotations
 
+import json
 import os
 import threading
 import weakref
@@ -20,20 +21,16 @@ from typing import Literal, Self
 from kvcluster import _core
 from kvcluster._core.node import (
     ClientLimits,
-    ColdReads,
     FollowerMode,
     LogFormat,
-    MemberStatus,
     NodeOptions,
-    NodeStatus,
     PeerAddress,
-    Phase,
-    StateHashStatus,
-    StorageStatus,
     TlsAuthClients,
     TlsUse,
 )
 from kvcluster._core.state import Limits
+from kvcluster.client import replies
+from kvcluster.client.replies import Checksums, NodeStatus, StateHash
 from kvcluster.errors import NodeFailed, Unavailable
 
 _US_PER_MS = 1000
@@ -83,11 +80,12 @@ class Node:
         data_dir: Data directory. It is created if missing and locked while the node runs.
         host: Listen address. A non-loopback address requires `password` and `peer_secret`.
         advertise: Host name or address announced to peers and clients. Defaults to `host`.
-        port: Client port. 0 lets the kernel choose, and None leaves only `unixsocket`.
+        port: Client port. 0 lets the kernel choose at each start. None leaves only `unixsocket`.
         unixsocket: Path of a Unix socket for clients. The umask decides its permissions.
         peer_port: Separate port for peers. Defaults to `port`.
         http_port: Port for /metrics, /healthz, /readyz and /status. None disables HTTP.
-        peers: Peer addresses of the other initial members, by ID.
+        peers: Peer addresses of the initial members, by ID. The entry for this node is ignored, so
+            all nodes can use one mapping.
         bootstrap: Form the cluster with a majority if the others do not respond within 3 s.
         join: `host:port,...` of a cluster to join from an empty directory, or `later` to wait
             for `KV.MEMBER JOIN`.
@@ -164,6 +162,7 @@ class Node:
         log_file: Path | str | None = None,
     ) -> None:
         min_ms, max_ms = election_timeout_ms
+        others = sorted(peers.keys() - {id})
         self._options = NodeOptions(
             id,
             str(data_dir),
@@ -174,7 +173,7 @@ class Node:
             unixsocket=str(unixsocket or ""),
             peer_port=peer_port,
             http_port=http_port,
-            peers=tuple(PeerAddress(peer, *address) for peer, address in sorted(peers.items())),
+            peers=tuple(PeerAddress(peer, *peers[peer]) for peer in others),
             bootstrap=bootstrap,
             join=join,
             replaces=replaces or 0,
@@ -262,8 +261,20 @@ class Node:
         self._require_running().transfer_leadership(to or 0)
 
     def status(self) -> NodeStatus:
-        """Returns a consistent snapshot of the node's status."""
-        return self._require_running().status()
+        """Returns the node's role, term and other status, like `KV.STATUS`."""
+        return replies.node_status(json.loads(self._require_running().status_json()))
+
+    def hash(self) -> Checksums:
+        """Returns the node's checksums, like `KV.HASH`. The call is cheap enough to poll."""
+        return replies.checksums(self.status().fields["state"])
+
+    def full_hash(self) -> StateHash:
+        """Returns the state hash, like `KV.HASH FULL`. The node blocks while it reads all its data.
+
+        Raises:
+            Unavailable: The node has not formed or joined a cluster yet.
+        """
+        return replies.state_hash(self._require_running().full_hash())
 
     def why(self) -> str:
         """Explains why there is no leader or why writes are waiting."""
@@ -351,18 +362,4 @@ class Node:
         self._raise_if_failed()
 
 
-__all__ = [
-    "ClientLimits",
-    "ColdReads",
-    "FollowerMode",
-    "Limits",
-    "LogFormat",
-    "MemberStatus",
-    "Node",
-    "NodeStatus",
-    "PeerAddress",
-    "Phase",
-    "StateHashStatus",
-    "StorageSizes",
-    "StorageStatus",
-]
+__all__ = ["ClientLimits", "Limits", "Node", "StorageSizes"]

@@ -26,6 +26,7 @@ from kvcluster._core.raft import (
     Compact,
     Config,
     Configuration,
+    ConfigurationMember,
     Core,
     CoreStatus,
     Effects,
@@ -34,7 +35,6 @@ from kvcluster._core.raft import (
     EntryKind,
     HardState,
     InstallSnapshot,
-    Member,
     MemberRole,
     Message,
     PeerAlive,
@@ -68,7 +68,7 @@ from kvcluster._core.raft import (
     VoteReply,
 )
 
-Event = (
+CoreEvent = (
     Tick
     | Receive
     | Propose
@@ -87,6 +87,8 @@ Event = (
     | SnapshotStored
     | TransferLeadership
 )
+"""The input of `Core.step`."""
+
 Body = (
     RequestVote
     | VoteReply
@@ -96,11 +98,12 @@ Body = (
     | SnapshotReply
     | TimeoutNow
 )
+"""The body of a `Message`."""
 
 
 def voters(ids: Iterable[int]) -> Configuration:
     """Returns the configuration in which all of `ids` vote."""
-    return Configuration(tuple(Member(id) for id in sorted(ids)))
+    return Configuration(tuple(ConfigurationMember(id) for id in sorted(ids)))
 
 
 def new_core(
@@ -192,7 +195,7 @@ class Bench:
         self.applied: dict[int, list[Entry]] = {id: [] for id in ids}
         self.trace_log: list[Step] = []
 
-    def step(self, server: int, event: Event) -> Effects:
+    def step(self, server: int, event: CoreEvent) -> Effects:
         """Passes an event to a server and queues the resulting messages and writes."""
         effects = self.cores[server].step(self.now_us, event)
         self.trace_log += [Step(self.now_us, server, trace) for trace in effects.trace]
@@ -276,16 +279,16 @@ __all__ = [
     "Compact",
     "Config",
     "Configuration",
+    "ConfigurationMember",
     "Core",
+    "CoreEvent",
     "CoreStatus",
     "Effects",
     "Entry",
     "EntryId",
     "EntryKind",
-    "Event",
     "HardState",
     "InstallSnapshot",
-    "Member",
     "MemberRole",
     "Message",
     "PeerAlive",

@@ -21,16 +21,20 @@ from kvcluster._core.state import (
     Digests,
     Genesis,
     Limits,
+    Predecessor,
     encode_command,
     encode_entry,
     encode_transaction,
     is_write,
 )
+from kvcluster.client.replies import StateHash
 from kvcluster.errors import CommandError
 from kvcluster.native.raft import Entry
 
 Word: TypeAlias = str | bytes | int
+"""The name or an argument of a command."""
 Reply: TypeAlias = Any
+"""The reply to a command."""
 
 
 def _bytes(word: Word) -> bytes:
@@ -153,9 +157,9 @@ class StateMachine:
         """The history and state checksums, 32 bytes each, at the applied index. O(1)."""
         return self._native.digests()
 
-    def full_digest(self) -> bytes:
+    def full_hash(self) -> StateHash:
         """Returns the state hash, the unkeyed BLAKE2b-256 of all records. O(state)."""
-        return self._native.full_digest()
+        return StateHash(self.applied, self._native.full_digest().hex(), self.key_count)
 
     def recompute_state_digest(self) -> bytes:
         """Recomputes `digests().state` from the records. O(state)."""
@@ -172,6 +176,7 @@ __all__ = [
     "Digests",
     "Genesis",
     "Limits",
+    "Predecessor",
     "Reply",
     "StateMachine",
     "Word",

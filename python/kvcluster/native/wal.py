@@ -25,6 +25,7 @@ from kvcluster.errors import StorageError, Unavailable
 from kvcluster.native.raft import Entry, EntryId, HardState, PersistBatch
 
 NO_INCARNATION = bytes(16)
+"""The incarnation of a log that does not belong to the data directory of a node."""
 
 
 class _DirectoryLock:

@@ -14,7 +14,7 @@ import pytest
 
 from kvcluster import Client, CommandError, Corruption, LocalCluster, StorageError, admin
 from kvcluster.admin.backup import restore_backup, verify_backup
-from kvcluster.native.node import Node, Phase, StorageSizes
+from kvcluster.native.node import Node, StorageSizes
 from kvcluster.process.ports import ReservedPort
 from tests.campaigns.harness.commands import capture
 from tests.campaigns.harness.processes import in_background
@@ -140,9 +140,10 @@ def test_restored_cluster_elects_no_leader_without_data(
         addresses = {node: ("127.0.0.1", port.number) for node, port in ports.items()}
 
         def new_node(node: int, **options: Any) -> Node:
-            peers = {other: address for other, address in addresses.items() if other != node}
             directory = tmp_path / f"node-{node}"
-            return Node(node, data_dir=directory, port=ports[node].number, peers=peers, **options)
+            return Node(
+                node, data_dir=directory, port=ports[node].number, peers=addresses, **options
+            )
 
         # The transfer takes thousands of round trips, so the kill interrupts it.
         first = new_node(1, storage=StorageSizes(snapshot_chunk_bytes=4096))
@@ -153,14 +154,14 @@ def test_restored_cluster_elects_no_leader_without_data(
         def wait_for(condition: Callable[[], object]) -> None:
             old.wait_for(condition, what="the restored cluster")
 
-        wait_for(lambda: all(each.status().core.leader == 1 for each in others))
+        wait_for(lambda: all(each.status().leader == 1 for each in others))
         first.kill()
         deadline = time.monotonic() + 2  # Several election timeouts.
         wait_for(lambda: time.monotonic() > deadline)
-        assert {each.status().phase for each in others} == {Phase.REPAIRING}
-        assert {each.status().core.leader for each in others} == {0}
+        assert {each.status().phase for each in others} == {"repairing"}
+        assert {each.status().leader for each in others} == {0}
         stack.enter_context(new_node(1))
-        wait_for(lambda: all(each.status().phase is Phase.SERVING for each in others))
+        wait_for(lambda: all(each.status().phase == "serving" for each in others))
         with Client([others[0].address], timeout=30) as client:
             assert client.get("large-29") == b"v" * 1_000_000
 
@@ -281,7 +282,7 @@ def test_cli_backup_verify_and_restore(tmp_path: Path) -> None:
     try:
         run("up", "--port", "0")
         run("backup", "take", "sunday")
-        assert "1970" not in run("backup", "verify", "sunday")
+        assert "1970" not in run("backup", "verify", "sunday").splitlines()[0]  # Hashes follow.
         run("put", "greeting", "hello")
         created = kvcluster("backup", "take", "monday", cwd=tmp_path)
         assert created.returncode == 0, created.stderr
@@ -291,8 +292,9 @@ def test_cli_backup_verify_and_restore(tmp_path: Path) -> None:
         run("up", "--port", "0", "--dir", "data/new")
         assert run("get", "greeting", "--dir", "data/new") == "hello\n"
     finally:
-        run("down", "--dir", "data/new")
-        run("down")
+        # Both commands run before either is checked, so that a failure leaves no nodes.
+        ends = [kvcluster("down", *args, cwd=tmp_path) for args in ([], ["--dir", "data/new"])]
+    assert [end.returncode for end in ends] == [0, 0]
 
 
 def test_backup_and_restore_through_pipe(shared_cluster: LocalCluster, tmp_path: Path) -> None:

@@ -8,16 +8,17 @@ import sys
 import threading
 import warnings
 from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
+from dataclasses import astuple
 from pathlib import Path
 from urllib.request import urlopen
 
 import pytest
 
-from kvcluster import Client
+from kvcluster import Client, NodeStatus
 from kvcluster.errors import StorageError, Unavailable
-from kvcluster.native.node import Node, NodeStatus, Phase
-from kvcluster.native.raft import Role
+from kvcluster.native.node import Node
 from kvcluster.native.state import StateMachine
 from kvcluster.native.wal import Wal
 from kvcluster.process.ports import ReservedPort
@@ -39,18 +40,18 @@ def wait_for(node: Node, condition: Callable[[], bool], what: str) -> None:
 
 
 def is_leader(node: Node) -> bool:
-    return node.running and node.status().core.ready
+    return node.running and node.status().is_leader
 
 
 def wait_for_leader(nodes: list[Node]) -> Node:
     """Waits for a leader and returns the one with the highest term."""
     running_node = next(node for node in nodes if node.running)
     wait_for(running_node, lambda: any(map(is_leader, nodes)), "a leader")
-    return max(filter(is_leader, nodes), key=lambda node: node.status().core.term)
+    return max(filter(is_leader, nodes), key=lambda node: node.status().term)
 
 
 def converged(nodes: list[Node], *, keys: int) -> bool:
-    digests = {node.status().hashes for node in nodes}
+    digests = {node.hash() for node in nodes}
     return len(digests) == 1 and digests.pop().keys == keys
 
 
@@ -67,9 +68,7 @@ def three_nodes(tmp_path: Path) -> Iterator[list[Node]]:
                 data_dir=tmp_path / f"node-{id}",
                 port=ports[id].number,
                 election_timeout_ms=ELECTION_TIMEOUT_MS,
-                peers={
-                    peer: ("127.0.0.1", port.number) for peer, port in ports.items() if peer != id
-                },
+                peers={peer: ("127.0.0.1", port.number) for peer, port in ports.items()},
             )
             for id in ports
         ]
@@ -97,7 +96,7 @@ def test_election_replication_and_rejoin(three_nodes: list[Node]) -> None:
         assert not first.running
         others = [node for node in three_nodes if node is not first]
         second = wait_for_leader(others)
-        assert second.status().core.term > 1
+        assert second.status().term > 1
         for number in range(20, 40):
             client.put(f"key-{number}", f"value-{number}")
 
@@ -105,28 +104,67 @@ def test_election_replication_and_rejoin(three_nodes: list[Node]) -> None:
         wait_for(second, lambda: converged(three_nodes, keys=40), "40 keys on all nodes")
         assert client.get("key-3") == b"value-3"
         assert client.get("key-33") == b"value-33"
-    assert [member.id for member in second.status().members] == [1, 2, 3]
+    assert [member["id"] for member in second.status().fields["members"]] == [1, 2, 3]
 
 
 def test_node_reports_its_status(single_node: Node) -> None:
     status = single_node.status()
     assert isinstance(status, NodeStatus)
-    assert (status.id, status.phase, status.core.role) == (1, Phase.SERVING, Role.LEADER)
-    assert len(status.cluster_id) == 16
-    assert status.cluster_id != bytes(16)
-    assert status.uptime_us > 0
+    assert (status.id, status.phase, status.role) == (1, "serving", "leader")
+    assert status.term >= 1
+    assert len(status.fields["cluster_id"]) == 32
     assert isinstance(single_node.why(), str)
     assert single_node.failed is None
     assert single_node.peer_port == single_node.port
     assert repr(single_node).startswith("<Node 1 running ")
 
 
+def test_node_reports_the_same_as_its_client(single_node: Node) -> None:
+    with Client([single_node.address], timeout=HANG_SECONDS) as client:
+        # Enough data that the node reports progress while it computes the hash.
+        client.mset({f"key-{number}": bytes(100_000) for number in range(50)})
+        # A stalled disk can start a new term between two calls.
+        wait_for(single_node, lambda: single_node.status() == client.status(), "equal statuses")
+        wait_for(single_node, lambda: single_node.hash() == client.hash(), "equal checksums")
+        _, state, keys = client.execute_command("KV.HASH", "FULL")
+    assert (single_node.full_hash().state, single_node.full_hash().keys) == (state.decode(), keys)
+    assert keys == 50
+
+
+def test_node_without_a_cluster_has_a_status_but_no_state_hash(tmp_path: Path) -> None:
+    with Node(1, data_dir=tmp_path, join="later") as node:
+        assert (node.status().phase, node.status().is_leader) == ("bootstrapping", False)
+        with pytest.raises(Unavailable, match="no data yet"):
+            node.full_hash()
+
+
+@pytest.mark.parametrize("query", [Node.status, Node.full_hash])
+def test_query_during_a_stop_returns_or_raises_unavailable(
+    single_node: Node, query: Callable[[Node], object]
+) -> None:
+    def query_until_stopped() -> None:
+        while True:
+            query(single_node)
+
+    with ThreadPoolExecutor() as pool:
+        queries = [pool.submit(query_until_stopped) for _ in range(4)]
+        single_node.stop()
+        assert {type(each.exception()) for each in queries} == {Unavailable}
+
+
+def test_own_entry_in_peers_is_ignored(tmp_path: Path) -> None:
+    with Node(1, data_dir=tmp_path, peers={1: ("127.0.0.1", 9)}) as node:
+        wait_for(node, lambda: is_leader(node), "a leader")
+        (member,) = node.status().fields["members"]
+        assert member["peer_address"] == node.address
+
+
 def test_node_uses_its_advertised_address(tmp_path: Path) -> None:
     with Node(1, data_dir=tmp_path, advertise="localhost") as node:
         assert node.address == f"localhost:{node.port}"
         wait_for(node, lambda: is_leader(node), "a leader")
-        (member,) = node.status().members
-        assert member.client_address == node.address
+        (member,) = node.status().fields["members"]
+        assert member["client_address"] == node.address
 
 
 def test_http_health_check(single_node: Node) -> None:
@@ -140,7 +178,7 @@ def test_leadership_transfer(three_nodes: list[Node]) -> None:
     first = wait_for_leader(three_nodes)
     wait_for(
         first,
-        lambda: all(node.status().core.leader == first.id for node in three_nodes),
+        lambda: all(node.status().leader == first.id for node in three_nodes),
         "followers of the leader",
     )
     target = next(node for node in three_nodes if node is not first)
@@ -162,13 +200,17 @@ def test_wal_replay_reproduces_digests(single_node: Node) -> None:
     with Client(nodes=[single_node.address]) as client:
         for number in range(10):
             client.put(f"key-{number}", number)
-    status = single_node.status()
+    checksums, state_hash = single_node.hash(), single_node.full_hash()
     single_node.stop()
     state = StateMachine()
     with Wal.open(single_node.data_dir) as wal:
-        for entry in wal.recovered.entries[: status.hashes.index]:
+        for entry in wal.recovered.entries[: checksums.index]:
             state.apply_entry(entry)
-    assert state.digests() == status.hashes
+    digests = state.digests()
+    assert (digests.index, digests.history.hex(), digests.state.hex(), digests.keys) == astuple(
+        checksums
+    )
+    assert state.full_hash().state == state_hash.state
 
 
 def test_wal_is_locked_while_node_runs(single_node: Node) -> None:
@@ -213,7 +255,6 @@ def test_stopped_node_has_no_status(single_node: Node) -> None:
         ({"id": 0}, "node ID"),
         ({"election_timeout_ms": (300, 150)}, "election timeout"),
         ({"heartbeat_ms": 200}, "heartbeat"),
-        ({"peers": {1: ("127.0.0.1", 9)}}, "itself as a peer"),
         ({"peers": {2: ("127.0.0.1", 0)}}, "port"),
         ({"host": "0.0.0.0"}, "password"),
         ({"host": "0.0.0.0", "password": "secret"}, "advertise"),
@@ -301,7 +342,7 @@ from kvcluster import Client, KvError, NodeFailed
 from kvcluster.native.node import Node
 
 node = Node(1, data_dir=sys.argv[1], log_level="off").start()
-while not node.status().core.ready:
+while not node.status().is_leader:
     node.wait(timeout_ms=5)
 resource.setrlimit(resource.RLIMIT_FSIZE, (1, resource.RLIM_INFINITY))
 try:

@@ -10,13 +10,13 @@ from kvcluster.native.raft import (
     Compact,
     Config,
     Configuration,
+    ConfigurationMember,
     Core,
     Effects,
     Entry,
     EntryId,
     EntryKind,
     HardState,
-    Member,
     MemberRole,
     Message,
     PeerLost,
@@ -345,7 +345,10 @@ def test_messages_support_pattern_matching() -> None:
 
 
 def test_configuration_round_trip() -> None:
-    members = (Member(1, address="a:1"), Member(4, MemberRole.LEARNER, bytes(range(16)), "b:2"))
+    members = (
+        ConfigurationMember(1, address="a:1"),
+        ConfigurationMember(4, MemberRole.LEARNER, bytes(range(16)), "b:2"),
+    )
     configuration = Configuration(members)
     assert Configuration.decode(configuration.encode()) == configuration
     assert (configuration.voter_count, configuration.quorum) == (1, 1)

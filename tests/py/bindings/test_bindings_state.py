@@ -4,6 +4,7 @@ import struct
 
 import pytest
 
+from kvcluster import StateHash
 from kvcluster.errors import CommandError, Corruption, StorageError
 from kvcluster.native import digest
 from kvcluster.native.raft import Bench, Configuration, Entry, EntryKind, voters
@@ -134,9 +135,10 @@ def test_state_digests_match_recomputation() -> None:
         state.apply("SET", f"key-{number % 7}", number)
         state.apply("DEL", f"key-{number % 3}")
     assert state.digests().state == state.recompute_state_digest()
-    assert len(state.full_digest()) == 32
+    assert len(bytes.fromhex(state.full_hash().state)) == 32
     index, full, keys = state.read("KV.HASH", "FULL")
-    assert (index, full.decode(), keys) == (40, state.full_digest().hex(), state.key_count)
+    assert (index, keys) == (40, state.key_count)
+    assert state.full_hash() == StateHash(index, full.decode(), keys)
 
 
 def test_history_is_digest_of_all_entries() -> None:
