@@ -37,6 +37,7 @@ nav:
       - A second site: guides/second-site.md
       - Python: guides/python.md
       - Testing with faults: guides/fault-testing.md
+      - The native module: guides/native.md
   - Runbooks:
       - runbooks/index.md
       - Secured setup: runbooks/secured-setup.md
@@ -116,7 +117,7 @@ plugins:
             signature_crossrefs: true
             inherited_members: true
             filters: ["!^_"]
-            extensions: [.ci/doctest_fences.py]
+            extensions: [.ci/native_docstrings.py, .ci/doctest_fences.py]
 
 markdown_extensions:
   - admonition

@@ -1,12 +1,17 @@
 """The documentation builds without warnings, is self-contained, and has no broken references."""
 
+import importlib
 import os
+import pkgutil
 import re
 import sys
+from collections import defaultdict
 from pathlib import Path
+from types import UnionType
 
 import pytest
 
+from kvcluster import native
 from tests.campaigns.harness.commands import capture
 from tests.py.support.repository import import_ci_script
 
@@ -29,6 +34,25 @@ SOURCE_DIRS = (
 SOURCE_PATH = re.compile(rf"`((?:{'|'.join(SOURCE_DIRS)})/[\w./-]+\.\w+)`")
 PAGE_PATH = re.compile(r"\bdocs/[\w/-]+\.md(?:#[\w-]+)?")
 RELATIVE_LINK = re.compile(r"\]\(([^\s:)]+)\)")
+# Applications use `backup` through kvcluster.admin, and `binaries` through LocalCluster.
+NATIVE_MODULES = [
+    f"kvcluster.native.{module.name}"
+    for module in pkgutil.iter_modules(native.__path__)
+    if module.name not in {"backup", "binaries"}
+]
+
+
+def public_names(*modules: str) -> dict[str, object]:
+    """Returns each module's `__all__`, or else its own classes and functions, by dotted path."""
+    found: dict[str, object] = {}
+    for module in map(importlib.import_module, modules):
+        names = getattr(module, "__all__", None) or [
+            name
+            for name, value in vars(module).items()
+            if not name.startswith("_") and getattr(value, "__module__", "") == module.__name__
+        ]
+        found |= {f"{module.__name__}.{name}": getattr(module, name) for name in names}
+    return found
 
 
 @pytest.fixture(scope="module")
@@ -115,14 +139,32 @@ def test_link_targets_outside_the_site_exist(sources: list[Path]) -> None:
 
 
 @pytest.mark.full
-def test_python_reference_covers_all_exports(site: Path) -> None:
-    import kvcluster
-
-    text = "".join(
-        (site / "reference" / page).read_text() for page in ("python.html", "native.html")
-    )
-    missing = [name for name in kvcluster.__all__ if f".{name}" not in text]
+def test_python_reference_covers_all_public_names(site: Path) -> None:
+    pages = (site / "reference" / f"{page}.html" for page in ("python", "native"))
+    anchors = set(re.findall(r' id="(kvcluster[\w.]*)"', "".join(map(Path.read_text, pages))))
+    # A class can be documented under any module that exports it. Attributes follow a class name.
+    paths = [path for path in anchors if path.rpartition(".")[0].islower()]
+    documented = {(path.rpartition(".")[2], id(pkgutil.resolve_name(path))) for path in paths}
+    names = public_names("kvcluster", *NATIVE_MODULES)
+    assert len(names) > 100
+    missing = [
+        path
+        for path, value in names.items()
+        if (path.rpartition(".")[2], id(value)) not in documented
+    ]
     assert missing == []
+
+
+def test_public_classes_have_distinct_names() -> None:
+    """The asyncio modules are left out, because they mirror the blocking classes on purpose."""
+    others = ("admin", "errors", "recipes", "testing")
+    modules = ("kvcluster", *NATIVE_MODULES, *(f"kvcluster.{name}" for name in others))
+    classes = defaultdict(set)
+    for path, value in public_names(*modules).items():
+        if isinstance(value, type | UnionType):
+            classes[path.rpartition(".")[2]].add(value)
+    assert "NodeStatus" in classes
+    assert {name: found for name, found in classes.items() if len(found) > 1} == {}
 
 
 @pytest.mark.full
