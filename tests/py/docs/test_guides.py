@@ -2,12 +2,14 @@
 
 import re
 import sys
+from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
 
 from kvcluster import Client, LocalCluster
 from kvcluster.cli.background import BackgroundCluster
+from kvcluster.process.ports import ReservedPort
 from tests.py.support.clusters import PatientCluster
 from tests.py.support.docs_sandbox import Sandbox, code_blocks
 from tests.py.support.repository import ROOT
@@ -32,6 +34,19 @@ def test_examples_print_documented_output(
     output = re.sub(r"(?m)^\([\d.]+s\)\n", "", output)  # redis-cli times a slow reply.
     output += sandbox.python(with_ports("".join(blocks(page, "python")), cluster))
     assert output == "".join(blocks(page, "text"))
+
+
+def test_native_examples_print_documented_output(sandbox: Sandbox) -> None:
+    with ExitStack() as stack:
+
+        def reserve(_: re.Match[str]) -> str:
+            port = ReservedPort()
+            stack.callback(port.release)
+            return str(port.number)
+
+        program, ports = re.subn(r"\b930\d\b", reserve, "".join(blocks("native.md", "python")))
+        assert ports == 3
+        assert sandbox.python(program) == "".join(blocks("native.md", "text"))
 
 
 def test_module_command_prints_documented_error(sandbox: Sandbox, cluster: LocalCluster) -> None:
