@@ -32,7 +32,7 @@ _FAULTS: dict[str, tuple[Action, Action]] = {
     "SIGTERM": (LocalCluster.stop, LocalCluster.restart),
     "SIGSTOP": (LocalCluster.pause, LocalCluster.resume),
     PARTITION: (
-        lambda cluster, node: cluster.partition([node], sorted(set(cluster.ids) - {node})),
+        LocalCluster.isolate,
         lambda cluster, _: cluster.heal_links(),
     ),
     _NO_FAULT: (lambda *_: None, lambda *_: None),

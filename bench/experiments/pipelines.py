@@ -92,7 +92,7 @@ def _leader_port(cluster: LocalCluster) -> int:
 
 
 def _follower_port(cluster: LocalCluster) -> int:
-    return cluster.port(min(set(cluster.ids) - {cluster.wait_for_leader()}))
+    return cluster.port(cluster.followers()[0])
 
 
 @contextmanager

@@ -43,7 +43,7 @@ if TYPE_CHECKING:
     from kvcluster.process.timeline import Event
     from kvcluster.testing.local_cluster import LocalCluster
 else:
-    __getattr__ = lazy_exports(
+    __getattr__, __dir__ = lazy_exports(
         __name__,
         {
             "kvcluster.asyncio": [],

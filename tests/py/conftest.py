@@ -177,7 +177,7 @@ def managed(start_cluster: StartCluster, monkeypatch: pytest.MonkeyPatch) -> Ite
     """A shell that manages a dedicated cluster, and waits until each change has taken effect."""
     monkeypatch.setattr(cluster_builtins, "_ELECTION_SECONDS", HANG_SECONDS)
     monkeypatch.setattr(general_builtins, "_CATCH_UP_SECONDS", HANG_SECONDS)
-    repl = ShellDriver(start_cluster(detached=True), managed=True)
+    repl = ShellDriver(start_cluster(), managed=True)
     yield repl
     repl.router.close()
 

@@ -78,7 +78,7 @@ if TYPE_CHECKING:
     from kvcluster.client.replies import Member
     from kvcluster.native.backup import BackupInfo
 else:
-    __getattr__ = lazy_exports(
+    __getattr__, __dir__ = lazy_exports(
         __name__,
         {
             "kvcluster.admin.archive": ["restore_archive"],

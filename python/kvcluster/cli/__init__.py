@@ -8,7 +8,7 @@ from kvcluster._lazy import lazy_exports
 if TYPE_CHECKING:
     from kvcluster.cli.dispatch import main
 else:
-    __getattr__ = lazy_exports(__name__, {"kvcluster.cli.dispatch": ["main"]})
+    __getattr__, __dir__ = lazy_exports(__name__, {"kvcluster.cli.dispatch": ["main"]})
 
 __all__ = ["Exit", "main"]
 

@@ -263,7 +263,7 @@ class BackgroundCluster:
             },
         )
         node.log.touch(mode=0o600)
-        process = NodeProcess(spec, detached=True)
+        process = NodeProcess(spec)
         try:
             nodes[node.id] = replace(node, pid=process.pid, started=start_time(process.pid) or 0)
             write_state(self.directory, nodes.values(), settings)

@@ -65,7 +65,7 @@ def run_on_temporary_cluster(
     from kvcluster.testing.local_cluster import LocalCluster
 
     show.note(f"starting a temporary cluster of {nodes}")
-    with LocalCluster(nodes=nodes, detached=True) as cluster:
+    with LocalCluster(nodes=nodes) as cluster:
         if banner:
             show.note(banner.format(leader=cluster.wait_for_leader()))
         _run(Router(cluster.nodes, timeout=timeout), history, cluster)

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from kvcluster.native.voter import Voter
     from kvcluster.native.wal import Wal
 else:
-    __getattr__ = lazy_exports(
+    __getattr__, __dir__ = lazy_exports(
         __name__,
         {
             "kvcluster.native.node": ["Node"],

@@ -2,17 +2,20 @@
 
 from __future__ import annotations
 
-import json
 import os
 import signal
 import subprocess
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from pathlib import Path
 
 from kvcluster.client.directory import Address
 from kvcluster.errors import NodeFailed
 from kvcluster.process.sockets import has_socket, socket_inode
+from kvcluster.process.timeline import parse_line
+
+# The report of a crash has a reason and a stack trace.
+_FAILURE_LINES = 30
 
 
 @dataclass(frozen=True, slots=True)
@@ -22,7 +25,7 @@ class NodeSpec:
     id: int
     port: int
     program: Path
-    arguments: tuple[str, ...]
+    flags: Mapping[str, str | int]
     data_dir: Path
     log: Path
     host: str = "127.0.0.1"
@@ -32,19 +35,15 @@ class NodeSpec:
     def address(self) -> tuple[str, int]:
         return (self.host, self.port)
 
-    def with_options(self, options: Mapping[str, str | int]) -> NodeSpec:
-        """Returns a copy with these flags added or overridden. Each flag must take a value."""
-        args = list(self.arguments)
-        for name, value in options.items():
-            if (flag := f"--{name}") in args:
-                index = args.index(flag)
-                del args[index : index + 2]
-            args += [flag, str(value)]
-        return replace(self, arguments=tuple(args))
-
     @property
     def command(self) -> list[str]:
-        return [*self.prefix, str(self.program), *self.arguments]
+        command = [*self.prefix, str(self.program)]
+        for name, value in self.flags.items():
+            if isinstance(value, bool):  # A Boolean flag accepts a value only in this form.
+                command.append(f"--{name}={str(value).lower()}")
+            else:
+                command += [f"--{name}", str(value)]
+        return command
 
 
 def plan_node(
@@ -64,7 +63,7 @@ def plan_node(
         peers: Peer addresses of the other nodes, by ID.
         host: Address to listen on and advertise.
         prefix: Wrapper command that execs the node, such as `ip netns exec NAME`.
-        flags: Extra flags without leading dashes. True marks a flag that takes no value.
+        flags: Extra flags without leading dashes.
     """
     data_dir = directory / f"node-{node}"
     args: dict[str, str | int] = {"id": node, "port": port, "data-dir": str(data_dir)}
@@ -75,16 +74,11 @@ def plan_node(
             f"{peer}@{peer_host}:{peer_port}"
             for peer, (peer_host, peer_port) in sorted(peers.items())
         )
-    args |= flags
     return NodeSpec(
         id=node,
         port=port,
         program=program,
-        arguments=tuple(
-            arg
-            for name, value in args.items()
-            for arg in ((f"--{name}",) if value is True else (f"--{name}", str(value)))
-        ),
+        flags={**args, **flags},
         data_dir=data_dir,
         log=directory / f"node-{node}.log",
         host=host,
@@ -93,17 +87,15 @@ def plan_node(
 
 
 class NodeProcess:
-    """Starts a node, in its own session if `detached`, and appends its output to `spec.log`."""
+    """Starts a node and appends its output to `spec.log`.
 
-    def __init__(
-        self,
-        spec: NodeSpec,
-        *,
-        detached: bool = False,
-        environment: Mapping[str, str] | None = None,
-    ) -> None:
+    The node runs in its own session, so that Ctrl-C and Jupyter's stop button do not reach it.
+    """
+
+    def __init__(self, spec: NodeSpec, *, environment: Mapping[str, str] | None = None) -> None:
         self.spec = spec
         self.paused = False
+        self.expected_codes = {0}
         # KVSTORE_* variables configure one particular server, such as that of the container image.
         inherited = {
             name: value for name, value in os.environ.items() if not name.startswith("KVSTORE_")
@@ -114,7 +106,7 @@ class NodeProcess:
                 stdin=subprocess.DEVNULL,
                 stdout=log,
                 stderr=subprocess.STDOUT,
-                start_new_session=detached,
+                start_new_session=True,
                 env={**inherited, **(environment or {})},
             )
 
@@ -131,6 +123,23 @@ class NodeProcess:
         """The exit code: None while the process runs, or -N if signal N killed it."""
         return self._process.poll()
 
+    @property
+    def failure(self) -> str | None:
+        """Describes an exit whose code is not in `expected_codes`, with the end of the log."""
+        code = self.exit_code
+        if code is None or code in self.expected_codes:
+            return None
+        cause = f" ({signal.strsignal(-code)})" if code < 0 else ""
+        return (
+            f"node {self.spec.id} failed with exit code {code}{cause}. The end of its log:\n"
+            + "\n".join(f"  {line}" for line in self.last_messages(_FAILURE_LINES))
+        )
+
+    def expect_exit(self, code: int) -> None:
+        """Makes this exit code no `failure`, unless the process has exited already."""
+        if self.running:
+            self.expected_codes.add(code)
+
     def send_signal(self, number: signal.Signals) -> None:
         self._process.send_signal(number)
 
@@ -140,6 +149,7 @@ class NodeProcess:
 
     def kill(self) -> None:
         """Sends SIGKILL and waits for the process to exit."""
+        self.expect_exit(-signal.SIGKILL)
         self._process.kill()
         self._process.wait()
 
@@ -150,6 +160,7 @@ class NodeProcess:
             NodeFailed: The process did not exit within `timeout` seconds and was killed.
         """
         self.resume()
+        self.expect_exit(-signal.SIGTERM)  # The node may not have installed its handler yet.
         self._process.terminate()
         try:
             return self._process.wait(timeout)
@@ -173,19 +184,17 @@ class NodeProcess:
             self.send_signal(signal.SIGCONT)
             self.paused = False
 
-    def log_tail(self, lines: int = 3) -> str:
-        """Returns the last lines of the log, or an empty string if it was removed."""
+    def last_messages(self, count: int) -> list[str]:
+        """Returns the last lines of the log as plain text, or none if it was removed."""
         if not self.spec.log.exists():
-            return ""
-        return "\n".join(self.spec.log.read_text(errors="replace").splitlines()[-lines:])
+            return []
+        lines = self.spec.log.read_text(errors="replace").splitlines()[-count:]
+        # Startup errors and stack traces are not JSON.
+        return [event.message if (event := parse_line(line)) else line for line in lines]
 
     def last_message(self) -> str:
         """Returns the message of the last log line."""
-        line = self.log_tail(1)
-        try:
-            return str(json.loads(line)["message"])
-        except (ValueError, TypeError, KeyError):  # Startup errors are plain text.
-            return line.removeprefix("kvstore: ")
+        return "".join(self.last_messages(1)).removeprefix("kvstore: ")
 
 
 def connected_node(

@@ -11,6 +11,10 @@ from typing import Any
 
 from kvcluster.text.wording import nodes
 
+_ELECTION_EVENTS = {"leader_lost", "election_timeout", "candidate", "became_leader"}
+_PROBLEM_LEVELS = {"warning", "error", "critical"}
+_SUMMARY_EVENTS = 20  # Of the faults, and as many of the nodes' events. Both fit on one screen.
+
 
 @dataclass(frozen=True, slots=True, order=True)
 class Event:
@@ -82,3 +86,17 @@ def timeline_text(events: Sequence[Event], started_at: float) -> str:
         f"{f'node {event.node}' if event.node else 'harness'}: {event.message}\n"
         for event in events
     )
+
+
+def summary_text(events: Sequence[Event]) -> str:
+    """Like `timeline_text`, but formats only the last faults, elections, warnings and errors."""
+    faults = [event for event in events if event.node == 0]
+    logged = [
+        event
+        for event in events
+        if event.name in _ELECTION_EVENTS or event.fields.get("level") in _PROBLEM_LEVELS
+    ]
+    shown = sorted(faults[-_SUMMARY_EVENTS:] + logged[-_SUMMARY_EVENTS:])
+    omitted = len(faults) + len(logged) - len(shown)
+    heading = f"({omitted} earlier events are omitted)\n" if omitted else ""
+    return heading + timeline_text(shown, events[0].time if events else 0.0)

@@ -28,7 +28,7 @@ if TYPE_CHECKING:
     from kvcluster.testing.samples import Sampler
     from kvcluster.testing.waiting import wait_until
 else:
-    __getattr__ = lazy_exports(
+    __getattr__, __dir__ = lazy_exports(
         __name__,
         {
             "kvcluster.native.check": ["NotLinearizable", "assert_linearizable"],

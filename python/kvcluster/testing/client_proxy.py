@@ -9,12 +9,13 @@ import asyncio
 import contextlib
 import socket
 import ssl
+from collections import deque
 from collections.abc import AsyncIterator, Callable, Collection
 from typing import TypeAlias
 
 from kvcluster.client.directory import Address
 from kvcluster.testing.reply_faults import PendingCommands, ReplyFault
-from kvcluster.testing.tcp_proxy import TcpProxy, closing, dial, running
+from kvcluster.testing.tcp_proxy import TcpProxy, closing, dial, dropping_packets, running
 from kvcluster.testing.waiting import WAIT_SECONDS
 
 _Streams: TypeAlias = tuple[asyncio.StreamReader, asyncio.StreamWriter]
@@ -32,6 +33,9 @@ class ClientProxy(TcpProxy):
             closes the connection. Called from worker threads.
         accept_tls: TLS context for the connections from clients.
         dial_tls: TLS context for the connections to nodes.
+
+    Attributes:
+        delay_seconds: The delay of each reply and message.
     """
 
     def __init__(
@@ -47,15 +51,27 @@ class ClientProxy(TcpProxy):
         self._faults: list[ReplyFault] = []
         self._targets: dict[socket.socket, Address] = {}
         self._cut_count = 0
+        self._silenced = contextlib.ExitStack()
+        self.delay_seconds = 0.0
         self.port = self._call(self._listen(self._serve))
 
     def lose_reply(self, fault: ReplyFault) -> None:
         """Closes a connection in place of the next reply that matches."""
         self._loop.call_soon_threadsafe(self._faults.append, fault)
 
+    def silence(self, *, new: bool) -> None:
+        """Drops the packets of all open connections, and those of new ones if `new` is set."""
+        self._call(self._silence(self._listeners if new else []))
+
     def heal(self) -> None:
-        """Cancels the pending faults."""
+        """Clears all faults, and closes the silenced connections."""
         self._loop.call_soon_threadsafe(self._faults.clear)
+        self.delay_seconds = 0.0
+        self._silenced.close()
+
+    def close(self) -> None:
+        super().close()
+        self._silenced.close()
 
     def cut_all(self) -> None:
         """Closes all connections."""
@@ -64,6 +80,12 @@ class ClientProxy(TcpProxy):
     def cut_except(self, nodes: Collection[Address]) -> None:
         """Closes the connections to all other nodes."""
         self._call(self._cut_except(nodes))
+
+    async def _silence(self, listeners: list[socket.socket]) -> None:
+        for sock in (*listeners, *self._relays):
+            if sock.fileno() >= 0:  # A relay closes its socket before it ends.
+                self._silenced.enter_context(dropping_packets(sock))
+        await self._disconnect(self._relays)
 
     async def _cut_except(self, nodes: Collection[Address]) -> None:
         self._cut_count += 1
@@ -80,9 +102,11 @@ class ClientProxy(TcpProxy):
                 _streams(await dial(node), self._dial_tls, server_name=node[0])
             )
             pending = PendingCommands()
+            output = _DelayedWriter(to_client)
             async with running(_forward_commands(pending, from_client, to_node)):
                 with contextlib.suppress(asyncio.IncompleteReadError):
-                    await self._forward_replies(pending, from_node, to_client)
+                    await self._forward_replies(pending, from_node, output)
+            await output.flush()
 
     async def _wait_for_node(self) -> Address:
         async with asyncio.timeout(WAIT_SECONDS):
@@ -95,7 +119,7 @@ class ClientProxy(TcpProxy):
                 await asyncio.sleep(_POLL_SECONDS)
 
     async def _forward_replies(
-        self, pending: PendingCommands, reader: asyncio.StreamReader, writer: asyncio.StreamWriter
+        self, pending: PendingCommands, reader: asyncio.StreamReader, output: _DelayedWriter
     ) -> None:
         """Returns when the node closes the connection or a reply is lost."""
         while data := await reader.read(1 if pending.can_pair else _BUFFER_BYTES):
@@ -107,8 +131,7 @@ class ClientProxy(TcpProxy):
                         pending.complete((await _read_value(await reader.readuntil(), reader))[0])
                     return
                 data = b"".join(reply)
-            writer.write(data)
-            await writer.drain()
+            await output.write(data, self.delay_seconds)
 
     def _trigger_fault(self, commands: list[str]) -> bool:
         for fault in self._faults:
@@ -117,6 +140,31 @@ class ClientProxy(TcpProxy):
                 fault.on_loss(commands[0])
                 return True
         return False
+
+
+class _DelayedWriter:
+    """Writes data in order after a delay. The delays of a pipeline's replies overlap."""
+
+    def __init__(self, writer: asyncio.StreamWriter) -> None:
+        self._writer = writer
+        self._delayed: deque[bytes] = deque()
+
+    async def write(self, data: bytes, seconds: float) -> None:
+        if seconds or self._delayed:
+            self._delayed.append(data)
+            asyncio.get_running_loop().call_later(seconds, self._write_oldest)
+        else:
+            self._writer.write(data)
+        await self._writer.drain()
+
+    async def flush(self) -> None:
+        while self._delayed:
+            await asyncio.sleep(_POLL_SECONDS)
+
+    def _write_oldest(self) -> None:
+        data = self._delayed.popleft()
+        if not self._writer.is_closing():
+            self._writer.write(data)
 
 
 @contextlib.asynccontextmanager

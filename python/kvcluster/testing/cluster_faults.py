@@ -4,11 +4,9 @@ from __future__ import annotations
 
 import itertools
 import threading
-import time
 from collections.abc import Iterable, Sequence
 
-from kvcluster.process.timeline import Event
-from kvcluster.testing.cluster_url import ClusterUrl
+from kvcluster.testing.cluster_processes import ClusterProcesses
 from kvcluster.testing.disk_faults import DiskCounters, DiskFaults, Operation, When
 from kvcluster.testing.link_faults import LinkQuality
 from kvcluster.testing.link_proxy import Link, LinkProxy
@@ -17,7 +15,7 @@ from kvcluster.testing.reply_faults import ReplyFault
 from kvcluster.text.wording import format_list, nodes
 
 
-class ClusterFaults(ClusterUrl):
+class ClusterFaults(ClusterProcesses):
     """The network and disk methods of `LocalCluster`.
 
     A link is a `(source, target)` pair of node IDs, and `links=None` selects all links. Link faults
@@ -32,21 +30,31 @@ class ClusterFaults(ClusterUrl):
     def __init__(self, ids: Iterable[int]) -> None:
         super().__init__(ids)
         self._links: LinkProxy | NamespaceNetwork | None = None
-        self._disks: dict[int, DiskFaults] = {}
+        self._injected_before_full: dict[int, int] = {}
         self._disk_faults_error = "start the cluster with faults=True"
 
     def partition(self, *groups: Iterable[int]) -> None:
-        """Silently drops all traffic between the groups. A node in no group is isolated."""
-        parts = [sorted(group) for group in groups]
+        """Silently drops all traffic between the groups, in addition to earlier cuts.
+
+        The nodes that are not listed form one more group. A call without groups cuts every link.
+        """
+        parts = [sorted(group) for group in groups] or [[node] for node in self.ids]
         grouped = [node for part in parts for node in part]
         if len(set(grouped)) < len(grouped) or not set(grouped) <= set(self.ids):
             raise ValueError(
                 f"invalid partition {_format_groups(parts)}: "
                 f"list each of {nodes(self.ids)} at most once"
             )
+        parts = [part for part in (*parts, sorted(set(self.ids) - set(grouped))) if part]
+        if len(parts) == 1 and len(self.ids) > 1:
+            raise ValueError(f"invalid partition {_format_groups(parts)}: it needs two groups")
         intact = {link for part in parts for link in itertools.permutations(part, 2)}
         self._cut(set(itertools.permutations(self.ids, 2)) - intact)
         self._record(0, "partitioned", f"network partitioned: {_format_groups(parts)}")
+
+    def isolate(self, node: int) -> None:
+        """Silently drops all traffic between this node and the others."""
+        self.partition([node])
 
     def cut(self, source: int, target: int) -> None:
         """Drops traffic from `source` to `target`. The opposite direction still works."""
@@ -135,6 +143,27 @@ class ClusterFaults(ClusterUrl):
         self._client_proxy().cut_all()
         self._record(0, "cut_connections", "client connections cut")
 
+    def delay_connections(self, ms: float) -> None:
+        """Delays each reply and message on the connections to `url`, preserving order."""
+        if ms < 0:
+            raise ValueError("a delay must not be negative")
+        self._require_links()
+        self._client_proxy().delay_seconds = ms / 1000
+        self._record(0, "delayed_connections", f"replies to clients take {ms:g} ms longer")
+
+    def silence_connections(self, *, new: bool = True) -> None:
+        """Drops all packets to `url`, as if its host had died. No connection is closed.
+
+        `heal` closes the silenced connections, as a restarted host would.
+
+        Args:
+            new: Also let new connections time out. With False they succeed, as they do once a
+                load balancer has replaced the dead host.
+        """
+        self._require_links()
+        self._client_proxy().silence(new=new)
+        self._record(0, "silenced_connections", "client connections silenced")
+
     def heal_links(self) -> None:
         """Clears the faults of all links."""
         self._peer_links().heal()
@@ -142,7 +171,7 @@ class ClusterFaults(ClusterUrl):
         self._record(0, "healed", "network healed")
 
     def heal(self) -> None:
-        """Clears all link, reply and disk faults. Does not restart or resume nodes."""
+        """Clears all link, connection and disk faults. Does not restart or resume nodes."""
         self._require_links().heal()
         self._cut_links = frozenset()
         if self._proxy is not None:
@@ -150,6 +179,24 @@ class ClusterFaults(ClusterUrl):
         for disk in self._disks.values():
             disk.heal()
         self._record(0, "healed", "network and disks healed")
+
+    def recover(self) -> None:
+        """Clears all faults, resumes or restarts each node and waits for convergence.
+
+        Tests that share a cluster call it between them. Raises like `wait_for`.
+        """
+        self._injected_before_full.clear()
+        if self._links is not None:
+            self.heal()
+        for node in self.ids:
+            process = self._process(node)
+            # A node may be about to exit after a disk fault.
+            if not process.running or process.expected_codes != {0}:
+                self.restart(node)
+            elif process.paused:
+                self.resume(node)
+        self.wait_for_leader()
+        self.wait_for_convergence()
 
     def disk(self, node: int) -> DiskFaults:
         """Returns the node's disk fault injector, for finer control than the methods below."""
@@ -172,23 +219,25 @@ class ClusterFaults(ClusterUrl):
     def fill_disk(self, node: int, *, free_bytes: int = 0) -> None:
         """Leaves `free_bytes` free on the node's disk.
 
-        The node refuses writes that grow the data. If it hits ENOSPC, it exits with code 5 and
-        needs `free_disk` and `restart`.
+        The node refuses writes that grow the data. If it runs out of space, it exits with code 5.
         """
-        self._expected_exits.add(node)
+        self._injected_before_full.setdefault(node, self.disk_counters(node).injected)
         self.disk(node).fill(free_bytes=free_bytes)
         self._record(node, "full_disk", f"disk of node {node} has {free_bytes} bytes free")
 
     def free_disk(self, node: int) -> None:
-        """Reverts `fill_disk`."""
+        """Reverts `fill_disk`, and restarts the node if it has run out of space meanwhile."""
         self.disk(node).free()
         self._record(node, "freed_disk", f"disk of node {node} is no longer full")
+        # A node that is still running after a failed write may be about to exit.
+        injected = self.disk_counters(node).injected
+        if injected > self._injected_before_full.pop(node, injected):
+            self.restart(node)
 
     def break_disk(
         self, node: int, *, operations: Operation = Operation.SYNC, file: str = "*"
     ) -> None:
         """Fails the node's next matching operation with EIO. The node exits and needs `restart`."""
-        self._expected_exits.add(node)
         self.disk(node).fail(operations, file=file)
         self._record(node, "broken_disk", f"next {operations.name} of node {node} fails with EIO")
 
@@ -237,9 +286,6 @@ class ClusterFaults(ClusterUrl):
         if self._links is None:
             raise ValueError("link faults are disabled: start the cluster with faults=True")
         return self._links
-
-    def _record(self, node: int, name: str, message: str) -> None:
-        self._actions.append(Event(time.time(), 0, name, message, {"peer": node}))
 
 
 def _format_groups(parts: Iterable[Sequence[int]]) -> str:

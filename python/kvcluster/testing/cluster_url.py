@@ -13,7 +13,6 @@ from kvcluster.client.directory import Address
 from kvcluster.errors import KvError
 from kvcluster.testing.client_proxy import ClientProxy
 from kvcluster.testing.cluster_view import ClusterView
-from kvcluster.testing.link_proxy import Link
 
 if TYPE_CHECKING:
     from kvcluster.certificates import Authority, Certificate
@@ -28,7 +27,6 @@ class ClusterUrl(ClusterView):
 
     def __init__(self, ids: Iterable[int]) -> None:
         super().__init__(ids)
-        self._cut_links: frozenset[Link] = frozenset()
         self._tls_files: tuple[Authority, Certificate] | None = None
         self._proxy: ClientProxy | None = None
         self._proxy_lock = threading.Lock()
@@ -89,16 +87,3 @@ class ClusterUrl(ClusterView):
         if best is None or (majority and not best.is_leader):
             return None
         return self._specs[best.id].address
-
-    def _active(self) -> list[int]:
-        processes = self._processes.copy()
-        return [node for node, each in processes.items() if each.running and not each.paused]
-
-    def _with_majority(self) -> list[int]:
-        """Returns the nodes that can exchange messages with a majority, counting themselves."""
-        active = self._active()
-
-        def reached_by(node: int) -> int:
-            return sum(not {(node, other), (other, node)} & self._cut_links for other in active)
-
-        return [node for node in active if reached_by(node) > len(self.ids) // 2]

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import contextlib
-import signal
 from collections.abc import Callable, Iterable
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, TypeVar
 
@@ -21,14 +21,21 @@ from kvcluster.client.replies import Checksums, KeyValue, Member, NodeStatus, St
 from kvcluster.client.sync import Client
 from kvcluster.errors import Corruption, KvError, NodeFailed, Timeout, Unavailable, from_reply
 from kvcluster.process.node import NodeProcess, NodeSpec
-from kvcluster.process.timeline import Event, read_log
-from kvcluster.testing.waiting import WAIT_SECONDS, attach_logs, attach_note, wait_until
+from kvcluster.process.timeline import Event, read_log, summary_text
+from kvcluster.testing.waiting import WAIT_SECONDS, attach_note, wait_until
 from kvcluster.text.wording import by_node, format_list, nodes
 
 T = TypeVar("T")
 # A query that gets no reply in this time is repeated on a new connection.
 _ATTEMPT_SECONDS = 5.0
 _FULL_HASH_ATTEMPT_SECONDS = 60.0
+
+
+@dataclass(frozen=True, slots=True)
+class CommonHash(StateHash):
+    """The result of `assert_hashes_equal`. Its `nodes` are the IDs of the nodes with this hash."""
+
+    nodes: list[int]
 
 
 class _NoReplyError(Unavailable):
@@ -63,7 +70,9 @@ class ClusterView:
         self._actions: list[Event] = []
         self._probes: dict[int, redis.Redis] = {}
         self._query_errors: dict[int, str] = {}  # A successful query removes the entry.
-        self._expected_exits: set[int] = set()
+        self._cut_links: frozenset[tuple[int, int]] = frozenset()
+        self._past_failures: list[str] = []  # Of replaced processes, and not yet reported.
+        self._reported: set[NodeProcess] = set()
 
     @property
     def password(self) -> str | None:
@@ -126,7 +135,7 @@ class ClusterView:
         statuses = {}
         for node, process in self._processes.items():
             if process.running and not process.paused:
-                with contextlib.suppress(KvError):  # `attach_logs` reports the error.
+                with contextlib.suppress(KvError):  # `attach_timeline` reports the error.
                     statuses[node] = self.status(node, timeout=timeout)
         return statuses
 
@@ -134,6 +143,11 @@ class ClusterView:
         """Asks each node once. Returns the leader's ID, or None if none is ready to serve."""
         leaders = [status for status in self.statuses(timeout=0).values() if status.is_leader]
         return max(leaders, key=lambda status: status.term).id if leaders else None
+
+    def followers(self) -> list[int]:
+        """Waits for a leader and returns the IDs of the other running nodes."""
+        leader = self.wait_for_leader()
+        return [node for node in self.running if node != leader]
 
     def members(self) -> list[Member]:
         """Waits for a leader and returns its member list."""
@@ -160,7 +174,7 @@ class ClusterView:
     def wait_for(
         self, condition: Callable[[], T | None], *, what: str, timeout: float = WAIT_SECONDS
     ) -> T:
-        """Calls `wait_until`, and watches the processes and logs of all nodes.
+        """Calls `wait_until`, and watches the processes of all nodes.
 
         Raises:
             Timeout: The timeout expired. The message has `what` and the state of each node.
@@ -171,44 +185,69 @@ class ClusterView:
             try:
                 value = condition()
             except Unavailable:
-                self._raise_on_unexpected_exit()
+                self.assert_no_node_failed()
                 raise
             if not value:
-                self._raise_on_unexpected_exit()
+                self.assert_no_node_failed()
             return value
 
         try:
             return wait_until(poll, what, timeout=timeout)
         except Exception as error:
-            self.attach_logs(error)
+            self.attach_timeline(error)
             if isinstance(error, Timeout):
                 error.args = (f"{error}; {self._summary()}",)
             raise
 
-    def attach_logs(self, error: BaseException) -> None:
-        """Adds the end of each node's log and its last query error to the notes of `error`."""
-        for node, process in self._processes.copy().items():
-            attach_logs(error, [process.spec.log])
-            if message := self._query_errors.get(node):
-                attach_note(error, f"The last query to port {process.spec.port} failed: ", message)
+    def attach_timeline(self, error: BaseException) -> None:
+        """Adds the faults, elections, failed queries and failed nodes to the notes of `error`."""
+        timeline = summary_text(self.timeline()).rstrip()
+        attach_note(error, f"The timeline of the cluster in {self.directory}:\n", timeline)
+        for node, message in self._query_errors.copy().items():
+            attach_note(error, f"The last query to port {self._specs[node].port} failed: ", message)
+        for failure in self._failures():
+            if failure not in str(error):
+                attach_note(error, failure, "")
+
+    def assert_no_node_failed(self) -> None:
+        """Raises `NodeFailed`, with the end of the log, if a node has crashed or failed.
+
+        An exit is expected if its code is 0, if an injected fault explains that code, or after
+        `wait_for_exit`. A failure is raised until the node is restarted, and at least once.
+        """
+        if failures := self._failures():
+            self._past_failures.clear()
+            self._reported.update(each for each in self._processes.values() if each.failure)
+            raise NodeFailed("\n".join(failures))
 
     def wait_for_exit(self, node: int, *, timeout: float = WAIT_SECONDS) -> int:
-        """Waits for the node to exit and returns its exit code. Raises like `wait_for`."""
+        """Waits for an exit that the test expects, and returns its code. Raises `Timeout`."""
         process = self._process(node)
-        self._expected_exits.add(node)
-        what = f"waiting for node {node} to exit"
-        self.wait_for(lambda: not process.running, what=what, timeout=timeout)
-        return process.wait()
+        try:
+            wait_until(
+                lambda: not process.running, f"waiting for node {node} to exit", timeout=timeout
+            )
+        except Timeout as error:
+            self.attach_timeline(error)
+            raise
+        process.expected_codes.add(code := process.wait())
+        return code
 
     def wait_for_leader(
         self, *, timeout: float = WAIT_SECONDS, among: Iterable[int] | None = None
     ) -> int:
-        """Waits for a leader, optionally one of `among`. Returns its ID. Raises like `wait_for`."""
-        candidates = set(self.ids if among is None else among)
+        """Waits for a leader and returns its ID. Raises like `wait_for`.
+
+        Args:
+            among: The acceptable leaders. The default omits the nodes that are partitioned from
+                the majority, because an isolated leader needs some time to notice.
+        """
+        candidates = None if among is None else set(among)
 
         def elected() -> int | None:
             leader = self.leader()
-            return leader if leader in candidates else None
+            usable = (self._with_majority() or self.ids) if candidates is None else candidates
+            return leader if leader in usable else None
 
         return self.wait_for(elected, what="waiting for a leader", timeout=timeout)
 
@@ -216,6 +255,7 @@ class ClusterView:
         """Waits until all running nodes have synced and applied the log. Returns its last index.
 
         The log can grow afterwards without a request, for example when a node confirms a pop.
+        Raises like `wait_for`, also if the remaining nodes have converged.
         """
 
         def converged() -> int | None:
@@ -223,17 +263,19 @@ class ClusterView:
             indexes = {index for s in statuses for index in (s.applied_index, s.last_index)}
             indexes |= {replies.mapping(s.fields["raft"])["durable_index"] for s in statuses}
             all_responded = len(statuses) >= len(self.running)
+            self.assert_no_node_failed()
             return indexes.pop() if all_responded and len(indexes) == 1 else None
 
         return self.wait_for(converged, what="waiting for convergence", timeout=timeout)
 
-    def assert_hashes_equal(self, *, timeout: float = WAIT_SECONDS) -> StateHash:
+    def assert_hashes_equal(self, *, timeout: float = WAIT_SECONDS) -> CommonHash:
         """Waits until all running nodes are at one index and returns their common state hash.
 
         Each node hashes all its data with BLAKE2b. This is repeated only if the data changes or a
-        node fails to respond during the comparison.
+        node fails to respond during the comparison. The result names the nodes that were compared.
 
         Raises:
+            NodeFailed: A node exited unexpectedly.
             Corruption: Two nodes differ in their checksums or state hashes.
             Timeout: The nodes did not converge.
         """
@@ -246,7 +288,7 @@ class ClusterView:
         logged = [event for spec in self._specs.values() for event in read_log(spec.log)]
         return sorted(self._actions + logged)
 
-    def _common_hash(self) -> StateHash | None:
+    def _common_hash(self) -> CommonHash | None:
         """Returns None if the nodes cannot be compared yet."""
         sums = self._from_each(self.hash)
         if (index := _common_index(sums.values())) is None:
@@ -255,9 +297,11 @@ class ClusterView:
             short = {n: f"state {s.state:.16}, history {s.history:.16}" for n, s in sums.items()}
             raise Corruption(f"the checksums differ at index {index}: {by_node(short)}")
         hashes = self._from_each(self.full_hash)
+        self.assert_no_node_failed()
         # An election advances the index without changing a record.
         if len({each.state for each in hashes.values()}) == 1:
-            return next(iter(hashes.values()))
+            first = next(iter(hashes.values()))
+            return CommonHash(first.index, first.state, first.keys, sorted(hashes))
         if (index := _common_index(hashes.values())) is None:
             return None
         short = {node: f"hash {each.state:.16}" for node, each in hashes.items()}
@@ -269,6 +313,19 @@ class ClusterView:
             return {node: query(node) for node in self.running}
         except Unavailable:  # A node is paused, has exited or stays silent.
             return {}
+
+    def _active(self) -> list[int]:
+        processes = self._processes.copy()
+        return [node for node, each in processes.items() if each.running and not each.paused]
+
+    def _with_majority(self) -> list[int]:
+        """Returns the nodes that can exchange messages with a majority, counting themselves."""
+        active = self._active()
+
+        def reached_by(node: int) -> int:
+            return sum(not {(node, other), (other, node)} & self._cut_links for other in active)
+
+        return [node for node in active if reached_by(node) > len(self.ids) // 2]
 
     def _spec(self, node: int) -> NodeSpec:
         if node not in self.ids:
@@ -343,11 +400,9 @@ class ClusterView:
             raise Unavailable(f"node {node}: {error}") from error
         return results
 
-    def _raise_on_unexpected_exit(self) -> None:
-        for node, process in self._processes.items():
-            code = process.exit_code
-            if code not in (None, 0, -signal.SIGKILL) and node not in self._expected_exits:
-                raise NodeFailed(f"node {node} failed with exit code {code}:\n{process.log_tail()}")
+    def _failures(self) -> list[str]:
+        current = [process.failure for process in self._processes.copy().values()]
+        return [*self._past_failures, *filter(None, current)]
 
     def _summary(self) -> str:
         statuses = self.statuses(timeout=0)

@@ -9,10 +9,11 @@ from __future__ import annotations
 
 import mmap
 import os
-from collections.abc import Mapping
+import signal
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from enum import Enum, IntFlag
-from errno import EIO
+from errno import EDQUOT, EIO, ENOSPC
 from pathlib import Path
 
 from kvcluster.native.binaries import find_library
@@ -25,6 +26,9 @@ _VERSION = 2
 _PATTERN_BYTES = 256
 _CONTROL_BYTES = 4096
 _UNLIMITED = 2**64 - 1
+# Exit codes of kvstore.
+EXIT_STORAGE = 3
+EXIT_DISK_FULL = 5
 
 
 class Operation(IntFlag):
@@ -103,6 +107,9 @@ class DiskFaults:
         control: The control file to create, outside `directory`.
         library: The library to preload. By default, `find_library` locates it.
 
+    Attributes:
+        on_fatal_fault: Receives a node's exit code before a fault that can cause it is armed.
+
     Raises:
         NodeFailed: The library was not found.
     """
@@ -111,6 +118,7 @@ class DiskFaults:
         self, directory: str | Path, control: str | Path, *, library: str | Path | None = None
     ) -> None:
         self.directory = Path(directory)
+        self.on_fatal_fault: Callable[[int], None] = lambda code: None
         self._control = Path(control)
         self._library = Path(library) if library is not None else find_library(LIBRARY)
         self._control.write_bytes(bytes(_CONTROL_BYTES))
@@ -168,6 +176,7 @@ class DiskFaults:
 
     def fill(self, *, free_bytes: int = 0) -> None:
         """Simulates a disk with `free_bytes` free. Removing files frees space."""
+        self.on_fatal_fault(EXIT_DISK_FULL)
         self._set(_Word.SPACE_LEFT, free_bytes)
         self._set(_Word.SPACE_LIMITED, 1)
 
@@ -189,6 +198,7 @@ class DiskFaults:
         """
         if number < 1:
             raise ValueError("operations are counted from 1")
+        self.on_fatal_fault(-signal.SIGKILL)
         self._set(_Word.KILL_MASK, 0)
         self._set_pattern(_Word.KILL_FILE, file)
         self._set(_Word.KILL_SEEN, 0)
@@ -213,9 +223,15 @@ class DiskFaults:
         return self._get(_Word.ERROR_EVERY) > 0 and self._get(_Word.ERROR_LEFT) == 0
 
     @property
-    def failure_pending(self) -> bool:
-        """Whether a failure is pending."""
-        return self._get(_Word.ERROR_MASK) != 0 and self._get(_Word.ERROR_LEFT) > 0
+    def pending_exit_codes(self) -> set[int]:
+        """The exit codes that the pending faults can cause in a node that starts now."""
+        codes = {EXIT_DISK_FULL} if self._get(_Word.SPACE_LIMITED) else set()
+        if self._get(_Word.ERROR_MASK) and self._get(_Word.ERROR_LEFT):
+            short = bool(self._get(_Word.ERROR_SHORT))
+            codes.add(_exit_code(self._get(_Word.ERROR_NUMBER), short=short))
+        if self._get(_Word.KILL_MASK) and not self.killed:
+            codes.add(-signal.SIGKILL)
+        return codes
 
     def counters(self) -> DiskCounters:
         first = _Word.COUNTED.value
@@ -243,6 +259,7 @@ class DiskFaults:
     ) -> None:
         if every < 1 or (times is not None and times < 1):
             raise ValueError("every and times must be at least 1")
+        self.on_fatal_fault(_exit_code(error, short=short))
         self._set(_Word.ERROR_MASK, 0)
         self._set_pattern(_Word.ERROR_FILE, file)
         self._set(_Word.ERROR_SEEN, 0)
@@ -264,6 +281,11 @@ class DiskFaults:
 
     def _get(self, word: _Word) -> int:
         return self._words[word.value]
+
+
+def _exit_code(error: int, *, short: bool) -> int:
+    # LMDB does not retry a short write, so a checkpoint fails as on a full disk.
+    return EXIT_DISK_FULL if short or error in (ENOSPC, EDQUOT) else EXIT_STORAGE
 
 
 def _prepend(path: str, variable: str) -> str:

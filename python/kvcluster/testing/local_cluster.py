@@ -6,11 +6,9 @@ import atexit
 import os
 import secrets
 import shutil
-import signal
+import sys
 import tempfile
-import threading
 from collections.abc import Callable, Iterable, Mapping
-from dataclasses import replace
 from pathlib import Path
 from types import MappingProxyType
 from typing import Literal
@@ -19,7 +17,7 @@ from kvcluster.client import replies
 from kvcluster.client.directory import Address
 from kvcluster.errors import NodeFailed, Unavailable
 from kvcluster.native.binaries import find_binary
-from kvcluster.process.node import NodeProcess, connected_node, plan_node
+from kvcluster.process.node import plan_node
 from kvcluster.process.ports import ReservedPort
 from kvcluster.process.timeline import timeline_text
 from kvcluster.testing.cluster_faults import ClusterFaults
@@ -29,7 +27,7 @@ from kvcluster.testing.link_proxy import LinkProxy
 from kvcluster.testing.namespaces import NamespaceNetwork
 from kvcluster.testing.waiting import WAIT_SECONDS
 
-# The pytest plugin adds the logs of these clusters to a failure.
+# The pytest plugin checks these clusters after each test, and adds their timelines to a failure.
 open_clusters: list[LocalCluster] = []
 
 
@@ -43,8 +41,11 @@ class LocalCluster(ClusterFaults):
     True
     b'v'
 
-    The nodes and temporary files are cleaned up even if this process is killed. Only the methods
-    that create clients are thread-safe. Timeouts are in seconds.
+    A node that crashes or fails by itself makes the waits, `assert_hashes_equal` and the end of the
+    cluster raise `NodeFailed`. A test that expects such an exit calls `wait_for_exit`.
+
+    The nodes survive Ctrl-C. They and their temporary files are cleaned up even if this process is
+    killed. Only the methods that create clients are thread-safe. Timeouts are in seconds.
 
     Args:
         nodes: Number of nodes. Their IDs start at 1.
@@ -58,10 +59,9 @@ class LocalCluster(ClusterFaults):
         follower_mode: `proxy` or `reject`.
         election_timeout_ms: Minimum and maximum election timeout.
         heartbeat_ms: Heartbeat interval.
-        options: Extra flags for all nodes, such as `{"log-level": "debug"}`.
+        options: Extra flags for all nodes, such as `{"log-level": "debug", "lease-reads": True}`.
         node_options: Extra flags by node ID.
         backup: Local backup file to restore before the first start.
-        detached: Run each node in its own session, so that Ctrl-C does not reach it.
         bin_dir: Directory that contains `kvstore`. By default, `find_binary` locates it.
     """
 
@@ -81,7 +81,6 @@ class LocalCluster(ClusterFaults):
         options: Mapping[str, str | int] | None = None,
         node_options: Mapping[int, Mapping[str, str | int]] | None = None,
         backup: str | Path | None = None,
-        detached: bool = False,
         bin_dir: str | Path | None = None,
     ) -> None:
         if nodes < 1:
@@ -105,12 +104,9 @@ class LocalCluster(ClusterFaults):
         self._network = network
         self._seed = seed
         self.tls = tls
-        self._detached = detached
         self._ports: dict[int, ReservedPort] = {}
         self._peer_ports: dict[int, ReservedPort] = {}  # Behind the link proxy.
         self._peer_addresses: dict[int, Address] = {}
-        self._guard: Guard | None = None
-        self._launch_lock = threading.Lock()
         self._started = False
         self._owner_pid = os.getpid()
 
@@ -145,14 +141,39 @@ class LocalCluster(ClusterFaults):
         return self
 
     def close(self) -> None:
-        """Kills all nodes and removes temporary files. Idempotent. A no-op in a forked child."""
+        """Kills all nodes and removes temporary files. Idempotent. A no-op in a forked child.
+
+        Raises:
+            NodeFailed: A node had exited unexpectedly. If another exception is being handled, that
+                exception gets a note instead.
+        """
+        self._close(sys.exception())
+
+    def __enter__(self) -> LocalCluster:
+        return self.start()
+
+    def __exit__(self, kind: object, error: BaseException | None, trace: object) -> None:
+        self._close(error)
+
+    def _close(self, error: BaseException | None) -> None:
         atexit.unregister(self.close)
-        if self in open_clusters:
-            open_clusters.remove(self)
-        if os.getpid() != self._owner_pid:
+        if self not in open_clusters or os.getpid() != self._owner_pid:
             return
-        for process in self._processes.values():
-            process.kill()
+        open_clusters.remove(self)
+        try:
+            for process in self._processes.values():
+                process.kill()
+            if error is None:
+                self.assert_no_node_failed()
+            elif not isinstance(error, KeyboardInterrupt):
+                self.attach_timeline(error)
+        except NodeFailed as failure:
+            self.attach_timeline(failure)
+            raise
+        finally:
+            self._release()
+
+    def _release(self) -> None:
         self._close_url()  # Its proxy uses the probes.
         for probe in self._probes.values():
             probe.close()
@@ -171,65 +192,6 @@ class LocalCluster(ClusterFaults):
             finally:
                 self._guard.close()  # Removes the temporary directory
                 self._guard = None
-
-    def __enter__(self) -> LocalCluster:
-        return self.start()
-
-    def __exit__(self, kind: object, error: BaseException | None, trace: object) -> None:
-        if error is not None and not isinstance(error, KeyboardInterrupt):
-            self.attach_logs(error)
-        self.close()
-
-    def kill(self, node: int) -> None:
-        """Kills the node with SIGKILL."""
-        process = self._process(node)
-        self._record(node, "killed", f"node {node} killed with SIGKILL")
-        process.kill()
-        self._after_exit(node)
-
-    def stop(self, node: int) -> int:
-        """Stops the node gracefully with SIGTERM and returns its exit code."""
-        process = self._process(node)
-        self._record(node, "terminated", f"node {node} asked to stop with SIGTERM")
-        code = process.terminate(WAIT_SECONDS)
-        self._after_exit(node)
-        return code
-
-    def pause(self, node: int) -> None:
-        """Suspends the node with SIGSTOP. Its connections stay open, except those to `url`."""
-        process = self._process(node)
-        self._record(node, "paused", f"node {node} paused with SIGSTOP")
-        process.pause()
-        self._disconnect_lost_nodes()
-
-    def resume(self, node: int) -> None:
-        """Resumes a paused node with SIGCONT."""
-        process = self._process(node)
-        self._record(node, "resumed", f"node {node} resumed with SIGCONT")
-        process.resume()
-        self._disconnect_lost_nodes()  # The node may complete a majority that excludes others.
-
-    def restart(
-        self,
-        node: int,
-        *,
-        bin_dir: str | Path | None = None,
-        options: Mapping[str, str | int] | None = None,
-    ) -> None:
-        """Restarts the node on its data directory, killing it first if it is running.
-
-        Args:
-            bin_dir: Directory of the `kvstore` to use from now on, for example another release.
-            options: Flags to add or override.
-        """
-        if self._process(node).running:
-            self.kill(node)
-        spec = self._specs[node].with_options(options or {})
-        program = spec.program if bin_dir is None else Path(bin_dir) / "kvstore"
-        self._specs[node] = replace(spec, program=program)
-        self._record(node, "restarted", f"node {node} restarted")
-        self._launch(node)
-        self._disconnect_lost_nodes()  # The node may complete a majority that excludes others.
 
     def add_node(self, *, replaces: int | None = None, timeout: float = WAIT_SECONDS) -> int:
         """Starts a new node, waits until it is a voter and returns its ID.
@@ -307,21 +269,13 @@ class LocalCluster(ClusterFaults):
 
     def wait_for_removal(self, node: int, *, timeout: float = WAIT_SECONDS) -> None:
         """Waits for a removed member to exit and drops it from `ids`. Raises like `wait_for`."""
-        if self._process(node).running:
-            self.wait_for_exit(node, timeout=timeout)
+        process = self._process(node)
+        what = f"waiting for node {node} to exit"
+        self.wait_for(lambda: not process.running, what=what, timeout=timeout)
         self._after_exit(node)
+        self._remember_failure(node)
         self.ids.remove(node)
         self._processes.pop(node)
-
-    def kill_all(self) -> None:
-        """Kills all nodes at once with SIGKILL. Unlike in a power failure, page caches survive."""
-        killed = self.running
-        for node in killed:
-            self._record(node, "killed", f"node {node} killed with SIGKILL")
-            self._processes[node].send_signal(signal.SIGKILL)
-        for node in killed:
-            self._processes[node].wait()
-            self._after_exit(node)
 
     def save_artifacts(self, destination: str | Path) -> None:
         """Saves the logs and the timeline to `destination`, unless `close` has removed the logs."""
@@ -432,30 +386,6 @@ class LocalCluster(ClusterFaults):
             )
         except NodeFailed as error:
             self._disk_faults_error = str(error)
-
-    def _launch(self, node: int) -> None:
-        disk = self._disks.get(node)
-        with self._launch_lock:
-            process = self._processes[node] = NodeProcess(
-                self._specs[node],
-                detached=self._detached,
-                environment=disk.environment if disk is not None else None,
-            )
-        if disk is None or not disk.failure_pending:
-            self._expected_exits.discard(node)
-        if self._guard is not None:
-            self._guard.watch(process.pid)
-
-    def _connected_node(self, local: Address, remote: Address) -> int | None:
-        # A new node can connect before its process ID is recorded.
-        with self._launch_lock:
-            processes = dict(self._processes)
-        return connected_node(processes, local, remote)
-
-    def _after_exit(self, node: int) -> None:
-        if self._guard is not None:
-            self._guard.forget(self._processes[node].pid)
-        self._disconnect_lost_nodes()
 
     def _copy_logs(self, destination: Path) -> None:
         destination.mkdir(parents=True, exist_ok=True)

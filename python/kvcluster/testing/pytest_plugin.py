@@ -13,7 +13,7 @@ pytest loads this plugin automatically, so it defers its imports until a fixture
 
 The marker `kv_nodes(5)` sets the cluster size, and `kv_options(...)` passes arguments to
 `LocalCluster`. A failed test saves its logs, timeline, history and seed, and reports where.
-Every failure also shows the end of the node logs of each open cluster.
+It also shows the faults and elections of each open cluster. A node that crashes fails the test.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ import random
 import re
 import sys
 from collections.abc import Callable, Generator, Iterator
-from contextlib import ExitStack
+from contextlib import ExitStack, nullcontext, suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -74,6 +74,7 @@ class _Resources:
         self.seed: int = random.randrange(2**31) if requested_seed is None else requested_seed
         self.history: History | None = None
         self.artifacts: Path | None = None
+        self.has_failed = False
         self._clusters: list[LocalCluster] = []
         self._stack = ExitStack()
 
@@ -99,8 +100,20 @@ class _Resources:
         (self.artifacts / "seed.txt").write_text(f"{self.seed}\n")
         return self.artifacts
 
+    def check_nodes(self) -> None:
+        """Saves the artifacts and raises `NodeFailed` if a node has failed."""
+        with ExitStack() as on_failure:
+            on_failure.callback(self.save_artifacts)
+            for cluster in set(self._clusters).intersection(_open_clusters()):
+                cluster.assert_no_node_failed()
+            on_failure.pop_all()
+
     def close(self) -> None:
-        self._stack.close()
+        from kvcluster.errors import NodeFailed
+
+        # The report of a failed test already shows the nodes that have failed.
+        with suppress(NodeFailed) if self.has_failed else nullcontext():
+            self._stack.close()
 
 
 _RESOURCES = pytest.StashKey[_Resources]()
@@ -137,6 +150,8 @@ def _kv_resources(
             except NotLinearizable as error:
                 resources.save_artifacts()
                 pytest.fail(f"the history is not linearizable\n{error}", pytrace=False)
+        if not resources.has_failed:
+            resources.check_nodes()
         if item.config.getoption("--kv-keep"):
             resources.save_artifacts()
     finally:
@@ -167,17 +182,32 @@ def kv_history(_kv_resources: _Resources) -> History:
     return _kv_resources.history
 
 
+def _open_clusters() -> list[LocalCluster]:
+    # Without this module, no cluster is open, and importing it would take time.
+    module = sys.modules.get("kvcluster.testing.local_cluster")
+    return list(module.open_clusters) if module else []
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_call() -> Generator[None, None, None]:
+    """Fails the test during which a node has failed, also if the cluster outlives the test."""
+    __tracebackhide__ = True
+    yield
+    for cluster in _open_clusters():
+        cluster.assert_no_node_failed()
+
+
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_makereport(
     item: pytest.Item, call: pytest.CallInfo[None]
 ) -> Generator[None, pytest.TestReport, pytest.TestReport]:
-    # Without this module, no cluster is open, and importing it would take time.
-    if call.excinfo and (module := sys.modules.get("kvcluster.testing.local_cluster")):
-        for cluster in module.open_clusters:
-            cluster.attach_logs(call.excinfo.value)
+    if call.excinfo:
+        for cluster in _open_clusters():
+            cluster.attach_timeline(call.excinfo.value)
     report = yield
     resources = item.stash.get(_RESOURCES, None)
     if resources is not None and report.failed:
+        resources.has_failed = True
         # Teardown has already saved the artifacts and removed the clusters' files.
         folder = resources.artifacts if report.when == "teardown" else resources.save_artifacts()
         if folder is not None:

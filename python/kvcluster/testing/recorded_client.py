@@ -38,7 +38,8 @@ class RecordedClient(Commands, DataAccessCommands):
 
     The checker models these methods, on one key and with 32-bit integer scores and counts:
 
-    - Strings: `get`, `get_versioned`, `set`/`put` (no expiry), `delete`, `incr`, `append`, `cas`.
+    - Strings: `get`, `get_versioned`, `set`/`put` (no expiry), `setnx`, `delete`, `incr`,
+      `decr`, `append`, `cas`.
     - Hashes: `hset`, `hdel`, `hincrby`, `hget`, `hlen`, `hgetall`.
     - Lists: `lpush`, `rpush`, `lpop`, `rpop`, `llen`, `lrange`.
     - Sets: `sadd`, `srem`, `sismember`, `scard`, `smembers`.
@@ -87,6 +88,12 @@ class RecordedTransaction(RecordedClient):
         super().__init__(history, client, process=process)
         self._pipeline = client.pipeline()
 
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *exc_info: object) -> None:
+        self._pipeline.reset()
+
     def execute_command(self, *args: Any, **options: Any) -> Self:
         """Queues one command."""
         self._pipeline.execute_command(*args, **options)
@@ -105,20 +112,22 @@ class RecordedTransaction(RecordedClient):
 
 def action_of(command: Sequence[Any]) -> Action:
     """Translates a command for the checker. Raises `ValueError` if it is not modeled."""
-    words = [_bytes(word) for word in command]
+    words = [_bytes(command[0]).upper(), *map(_bytes, command[1:])]
     match words:
         case [b"GET" | b"KV.GET", key]:
             return history.get(key)
         case [b"SET", key, value]:
             return history.put(key, value)
-        case [b"SET", key, value, b"NX"]:
+        case [b"SET", key, value, b"NX"] | [b"SETNX", key, value]:
             return history.put(key, value, if_missing=True)
         case [b"SET", key, value, b"XX"]:
             return history.put(key, value, if_present=True)
-        case [b"DEL", key]:
+        case [b"DEL" | b"UNLINK", key]:
             return history.delete(key)
-        case [b"INCRBY", key, by]:
-            return history.incr(key, int(by))
+        case [b"INCRBY" | b"DECRBY" as name, key, by]:
+            return history.incr(key, int(by) if name == b"INCRBY" else -int(by))
+        case [b"INCR" | b"DECR" as name, key]:
+            return history.incr(key, 1 if name == b"INCR" else -1)
         case [b"KV.CAS", key, revision, value]:
             return history.cas_revision(key, value, revision=int(revision))
         case [b"APPEND", key, text]:

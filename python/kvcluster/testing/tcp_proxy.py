@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import ctypes
 import os
 import socket
+import struct
 import threading
 import weakref
-from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Iterable
+from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Iterable, Iterator
 from typing import Any, TypeAlias, TypeVar
 
 from kvcluster.client.directory import Address
@@ -17,6 +19,11 @@ T = TypeVar("T")
 # Takes an accepted connection and its remote address.
 _Serve: TypeAlias = Callable[[socket.socket, Address], Awaitable[None]]
 _CALL_TIMEOUT_SECONDS = 10.0
+# From <asm-generic/socket.h>.
+_SO_ATTACH_FILTER = 26
+_SO_DETACH_FILTER = 27
+# A classic BPF program whose only instruction, `ret #0`, drops the packet.
+_DROP_ALL = ctypes.create_string_buffer(struct.pack("HBBI", 0x06, 0, 0, 0))
 _sockets: weakref.WeakSet[socket.socket] = weakref.WeakSet()
 
 
@@ -64,10 +71,12 @@ class TcpProxy:
         return port
 
     def _accept(self, listener: socket.socket, serve: _Serve) -> None:
-        try:
-            connection, address = listener.accept()
-        except OSError:
-            return  # The peer has already disconnected.
+        """Accepts all waiting connections, so that the next fault reaches them."""
+        with contextlib.suppress(OSError):
+            while True:
+                self._start_relay(*listener.accept(), serve)
+
+    def _start_relay(self, connection: socket.socket, address: Address, serve: _Serve) -> None:
         _sockets.add(connection)
         connection.setblocking(False)
 
@@ -116,6 +125,20 @@ async def running(*work: Coroutine[Any, Any, None]) -> AsyncIterator[list[asynci
         for task in tasks:
             task.cancel()
         await asyncio.gather(*tasks, return_exceptions=True)
+
+
+@contextlib.contextmanager
+def dropping_packets(sock: socket.socket) -> Iterator[None]:
+    """Keeps the socket open during the block, and makes the kernel drop the packets for it."""
+    with sock.dup() as copy:
+        _sockets.add(copy)
+        program = struct.pack("HP", 1, ctypes.addressof(_DROP_ALL))
+        copy.setsockopt(socket.SOL_SOCKET, _SO_ATTACH_FILTER, program)
+        try:
+            yield
+        finally:
+            with contextlib.suppress(FileNotFoundError):  # A nested block has removed the filter.
+                copy.setsockopt(socket.SOL_SOCKET, _SO_DETACH_FILTER, 0)
 
 
 async def dial(target: Address) -> socket.socket:

@@ -97,7 +97,7 @@ def check_dashboard(prometheus: Prometheus) -> None:
 
 
 def check_availability(cluster: LocalCluster, prometheus: Prometheus) -> None:
-    follower = min(set(cluster.ids) - {cluster.wait_for_leader()})
+    follower = cluster.followers()[0]
     cluster.pause(follower)
     prometheus.expect("hung follower", "NodeDown", "MemberUnreachable")
     cluster.kill(follower)

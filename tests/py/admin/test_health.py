@@ -16,7 +16,7 @@ from playwright.sync_api import Browser, expect
 from kvcluster import admin
 from kvcluster.certificates import Authority
 from kvcluster.testing import LocalCluster
-from tests.py.support.clusters import PatientCluster, StartCluster, follower_of
+from tests.py.support.clusters import PatientCluster, StartCluster
 from tests.py.support.processes import kvcluster
 from tests.py.support.timing import wait_for_log
 
@@ -98,7 +98,7 @@ def quota_nearly_full(_: LocalCluster, client: redis.Redis) -> Iterator[None]:
 def disk_nearly_full(cluster: LocalCluster, _: redis.Redis) -> Iterator[None]:
     cluster.fill_disk(1, free_bytes=400 << 20)
     yield
-    cluster.free_disk(1)
+    cluster.heal_disk(1)
 
 
 @contextmanager
@@ -248,8 +248,8 @@ def test_hung_member_is_a_warning_on_every_node(cluster: LocalCluster) -> None:
 
 def test_isolated_member_does_not_report_the_majority_as_down(start_cluster: StartCluster) -> None:
     cluster = start_cluster(options={"http-port": 0})
-    isolated = follower_of(cluster)
-    cluster.partition(set(cluster.ids) - {isolated})
+    isolated = cluster.followers()[0]
+    cluster.isolate(isolated)
     cluster.wait_for(
         lambda: "are down" in fetch(cluster, "status", isolated), what="the isolated node's warning"
     )

@@ -16,7 +16,7 @@ from kvcluster.native.binaries import find_binary
 from kvcluster.testing.chaos.verdict import check_counters, check_linearizability, check_progress
 from kvcluster.testing.waiting import wait_until
 from tests.campaigns.harness.processes import free_port, killed_on_exit
-from tests.py.support.clusters import PatientCluster, StartCluster, background_writes, followers
+from tests.py.support.clusters import PatientCluster, StartCluster, background_writes
 from tests.py.support.effort import sized
 from tests.py.support.reconfiguration import reconfigure_under_load
 
@@ -27,7 +27,7 @@ def test_rolling_replacement_under_writes() -> None:
         with background_writes(cluster) as acknowledged:
             cluster.wait_for(lambda: acknowledged[0], what="the first write")
             # The client learns of new members when its node fails, so another must then remain.
-            members = [cluster.wait_for_leader(), *followers(cluster)]
+            members = [cluster.wait_for_leader(), *cluster.followers()]
             for old in members[:replacements]:
                 before = acknowledged[0]
                 new = cluster.add_node(replaces=old)

@@ -97,7 +97,7 @@ def test_scan_returns_all_keys(repl: ShellDriver) -> None:
 def test_use_binds_shell_to_one_node(repl: ShellDriver, shared_cluster: LocalCluster) -> None:
     repl.run("SET k v")
     shared_cluster.wait_for_convergence()
-    follower = next(n for n in shared_cluster.ids if n != shared_cluster.wait_for_leader())
+    follower = shared_cluster.followers()[0]
     assert shared_cluster.address(follower) in repl.run(f"use {follower}")
     assert repl.shell.prompt == f"{shared_cluster.address(follower)}> "
     assert "raft_role:follower" in repl.run("INFO kvcluster")

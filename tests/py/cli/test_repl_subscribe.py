@@ -62,7 +62,7 @@ def test_subscription_survives_failover(
             with cluster.client(timeout=20) as client:
                 client.publish("news", "after")
         elif fault == "partition":
-            cluster.partition([leader], [node for node in cluster.ids if node != leader])
+            cluster.isolate(leader)
         else:
             getattr(cluster, fault)(leader)
 

@@ -140,7 +140,7 @@ def test_threads_share_client(kv: Client) -> None:
 
 
 def test_leader_is_discovered_from_one_follower(shared_cluster: LocalCluster) -> None:
-    follower = next(n for n in shared_cluster.ids if n != shared_cluster.wait_for_leader())
+    follower = shared_cluster.followers()[0]
     with Client([shared_cluster.address(follower)]) as client:
         client.put("one", "1")
         assert client.status().id == shared_cluster.wait_for_leader()

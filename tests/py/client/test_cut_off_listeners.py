@@ -74,9 +74,8 @@ def notified(cluster: LocalCluster, writer: int, listeners: dict[str, Listener])
 
 def cut_off(cluster: LocalCluster, node: int) -> int:
     """Separates a node from its peers, and returns their leader."""
-    others = set(cluster.ids) - {node}
-    cluster.partition(others)
-    return cluster.wait_for_leader(among=others)
+    cluster.isolate(node)
+    return cluster.wait_for_leader()
 
 
 async def next_message(subscriber: Any) -> tuple[str, Any]:

@@ -255,7 +255,7 @@ def test_watch_leaves_partitioned_node(cluster: LocalCluster) -> None:
             Client([cluster.nodes[isolated - 1]], timeout=60, attempt_timeout=0.3) as other,
             other.watch_prefix("k") as watch,
         ):
-            cluster.partition([isolated], [node for node in (1, 2, 3) if node != isolated])
+            cluster.isolate(isolated)
             client.put("k", "1")
             assert [change.value for change in take(watch, 1)] == [b"1"]
             cluster.heal()
@@ -269,7 +269,7 @@ def test_short_polls_leave_partitioned_node(cluster: LocalCluster) -> None:
             Client([cluster.nodes[isolated - 1]], timeout=60, attempt_timeout=0.3) as other,
             other.watch_prefix("k") as watch,
         ):
-            cluster.partition([isolated], [node for node in (1, 2, 3) if node != isolated])
+            cluster.isolate(isolated)
             client.put("k", "1")
             change = cluster.wait_for(lambda: watch.poll(0.05), what="the change", timeout=30)
             assert change.value == b"1"
@@ -282,7 +282,7 @@ async def test_cancelled_reads_leave_partitioned_node(
     isolated = next(node for node in (1, 2, 3) if node != leader)
     watcher = AsyncClient([cluster.nodes[isolated - 1]], timeout=60, attempt_timeout=0.3)
     async with cluster.async_client() as client, watcher as other, other.watch_prefix("k") as watch:
-        cluster.partition([isolated], [node for node in (1, 2, 3) if node != isolated])
+        cluster.isolate(isolated)
         await client.put("k", "1")
         change = None
         async with asyncio.timeout(30):

@@ -8,7 +8,6 @@ import pytest
 import redis
 
 from kvcluster import LocalCluster
-from tests.py.support.clusters import follower_of
 
 pytestmark = pytest.mark.usefixtures("data_in_memory")
 
@@ -47,7 +46,7 @@ def run(cluster: LocalCluster, *args: str) -> Any:
 def test_waiters_are_served_in_order_without_extra_entries(
     cluster: LocalCluster, block: Block
 ) -> None:
-    node = follower_of(cluster)
+    node = cluster.followers()[0]
     waiters = [block(cluster, node, "BLPOP", "other", "jobs", 0) for _ in range(50)]
     before = cluster.wait_for_convergence()
     assert before < 10
@@ -69,7 +68,7 @@ def test_waiter_that_loses_to_another_node_keeps_waiting(
 def test_clients_of_the_leader_do_not_starve_a_follower(
     cluster: LocalCluster, block: Block
 ) -> None:
-    waiter = block(cluster, follower_of(cluster), "BLPOP", "tokens", 0)
+    waiter = block(cluster, cluster.followers()[0], "BLPOP", "tokens", 0)
     for _ in range(20):
         block(cluster, cluster.wait_for_leader(), "BLPOP", "tokens", 0)
     for _ in range(20):
@@ -94,7 +93,7 @@ def test_turn_of_a_departed_client_ends(cluster: LocalCluster, block: Block) -> 
 
 
 def test_blocked_pipeline_survives_failover(cluster: LocalCluster, block: Block) -> None:
-    waiter = block(cluster, follower_of(cluster), "BLMOVE", "jobs", "mine", "LEFT", "LEFT", 0)
+    waiter = block(cluster, cluster.followers()[0], "BLMOVE", "jobs", "mine", "LEFT", "LEFT", 0)
     waiter.send_command("LLEN", "mine")
     cluster.kill(cluster.wait_for_leader())
     run(cluster, "RPUSH", "new", "a")
@@ -103,7 +102,7 @@ def test_blocked_pipeline_survives_failover(cluster: LocalCluster, block: Block)
 
 
 def test_each_message_wakes_one_consumer_of_each_group(cluster: LocalCluster, block: Block) -> None:
-    node = follower_of(cluster)
+    node = cluster.followers()[0]
     for group in "gh":
         run(cluster, "XGROUP", "CREATE", "s", group, "$", "MKSTREAM")
     first, second, other = (

@@ -55,7 +55,7 @@ def assert_usable(cluster: LocalCluster) -> None:
 
 def test_lagging_node_receives_collections_in_snapshot(start_cluster: StartCluster) -> None:
     cluster = start_cluster(options=SHORT_LOG)
-    lagging = next(node for node in cluster.ids if node != cluster.wait_for_leader())
+    lagging = cluster.followers()[0]
     cluster.kill(lagging)
     with cluster.client() as client:
         populate(client)

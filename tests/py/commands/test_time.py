@@ -6,7 +6,6 @@ import pytest
 
 from kvcluster import LocalCluster
 from tests.campaigns.harness.resp import Connection
-from tests.py.support.clusters import follower_of
 
 SCRIPT = "return redis.call('TIME')"
 LIBRARY = f"#!lua name=clock\nredis.register_function('now', function() {SCRIPT} end)"
@@ -15,7 +14,7 @@ FORMS = [["TIME"], ["EVAL", SCRIPT, "0"], ["EVAL_RO", SCRIPT, "0"], ["FCALL", "n
 
 @pytest.fixture(params=["leader", "follower"])
 def node(shared_cluster: LocalCluster, request: pytest.FixtureRequest) -> Iterator[Connection]:
-    ids = {"leader": shared_cluster.wait_for_leader(), "follower": follower_of(shared_cluster)}
+    ids = {"leader": shared_cluster.wait_for_leader(), "follower": shared_cluster.followers()[0]}
     with Connection(shared_cluster.port(ids[request.param])) as connection:
         connection.call(["FUNCTION", "LOAD", "REPLACE", LIBRARY])
         yield connection

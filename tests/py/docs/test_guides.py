@@ -99,7 +99,7 @@ def test_fault_testing_examples_pass(sandbox: Sandbox) -> None:
         f'"{sys.executable}" -m pytest --disable-plugin-autoload '
         "-p kvcluster.testing.pytest_plugin test_*.py"
     )
-    assert "3 passed" in output
+    assert "7 passed" in output
 
 
 def test_proxy_prints_documented_configuration(sandbox: Sandbox) -> None:

@@ -6,12 +6,11 @@ import pytest
 
 from kvcluster import LocalCluster, admin
 from tests.campaigns.harness.resp import Connection
-from tests.py.support.clusters import StartCluster, follower_of
+from tests.py.support.clusters import StartCluster
 from tests.py.support.outages import (
     ENDLESS,
     LONG_ABSENCE_MS,
     call_after_return,
-    cut_off,
     replies_until_closed,
     serve_without,
     start_steady,
@@ -42,10 +41,10 @@ def test_node_runs_nothing_from_before_a_long_absence(
 ) -> None:
     """A connection that stays open stands for a hang-up that the fault has hidden."""
     cluster = start_cluster(election_timeout_ms=SHORT_ELECTION_MS, options=ENDLESS)
-    node = cluster.wait_for_leader() if role == "leader" else follower_of(cluster)
+    node = cluster.wait_for_leader() if role == "leader" else cluster.followers()[0]
     with ExitStack() as stack:
         seen, unseen, idle = (stack.enter_context(accepted(cluster, node)) for _ in range(3))
-        (LocalCluster.pause if fault == "pause" else cut_off)(cluster, node)
+        (LocalCluster.pause if fault == "pause" else LocalCluster.isolate)(cluster, node)
         # A paused node leaves these two in its accept queue.
         late_seen, late_unseen = (
             stack.enter_context(Connection(cluster.port(node))) for _ in range(2)
@@ -64,7 +63,7 @@ def test_node_runs_nothing_from_before_a_long_absence(
 
 def test_subscriber_outlasts_a_long_absence_until_it_writes(start_cluster: StartCluster) -> None:
     cluster = start_cluster(election_timeout_ms=SHORT_ELECTION_MS)
-    node = follower_of(cluster)
+    node = cluster.followers()[0]
     with Connection(cluster.port(node)) as subscriber:
         subscriber.pipeline([["HELLO", "3"], ["SUBSCRIBE", "news"]])
         cluster.pause(node)
@@ -84,7 +83,7 @@ def test_short_absence_drops_only_the_writes_of_clients_that_hung_up(
     cluster, node = start_steady(start_cluster, options=ENDLESS), 2
     with accepted(cluster, node) as patient:
         with accepted(cluster, node) as impatient:
-            (LocalCluster.pause if fault == "pause" else cut_off)(cluster, node)
+            (LocalCluster.pause if fault == "pause" else LocalCluster.isolate)(cluster, node)
             impatient.send(OLD_WRITES)
         with Connection(cluster.port(node)) as late:
             late.send(OLD_WRITES)
@@ -124,7 +123,7 @@ def test_absence_closes_connections_once_an_upgrade_is_finished(
         cluster.wait_for(lambda: not admin.upgrade_status(client).missing, what="all members")
         admin.finish_upgrade(client)
     cluster.wait_for_convergence()
-    node = follower_of(cluster)
+    node = cluster.followers()[0]
     with accepted(cluster, node) as unseen:
         cluster.pause(node)
         unseen.send(OLD_WRITES)

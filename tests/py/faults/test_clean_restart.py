@@ -10,7 +10,7 @@ import pytest
 import redis
 
 from kvcluster import LocalCluster
-from tests.py.support.clusters import StartCluster, follower_of
+from tests.py.support.clusters import StartCluster
 from tests.py.support.timing import wait_for_log
 
 SKIPPED_CHECK = "the checkpoint was closed cleanly"
@@ -77,7 +77,7 @@ def truncate(pages: bytes) -> bytes:
 def test_stopped_follower_repairs_damaged_file(
     cluster: LocalCluster, change: Callable[[bytes], bytes]
 ) -> None:
-    victim = follower_of(cluster)
+    victim = cluster.followers()[0]
     fill_and_stop(cluster, victim)
     damage_silently(data_file(cluster, victim), change)
     cluster.restart(victim)

@@ -7,7 +7,7 @@ import redis
 
 from kvcluster import Client, KvError, LocalCluster, StorageError
 from kvcluster.testing.disk_faults import Operation, When
-from tests.py.support.clusters import StartCluster, follower_of
+from tests.py.support.clusters import StartCluster
 
 WAL = "segment-*"
 
@@ -30,7 +30,7 @@ def test_leader_exits_on_io_error_without_data_loss(
 
 
 def test_follower_exits_on_io_error_and_rejoins(cluster: LocalCluster, client: Client) -> None:
-    follower = follower_of(cluster)
+    follower = cluster.followers()[0]
     cluster.break_disk(follower, file=WAL)
     client.put("k", "v")
     assert cluster.wait_for_exit(follower) > 0
@@ -54,7 +54,7 @@ def test_leader_whose_syncs_hang_is_replaced(cluster: LocalCluster, client: Clie
 
 @pytest.mark.usefixtures("data_in_memory")
 def test_slow_follower_does_not_slow_others(cluster: LocalCluster, client: Client) -> None:
-    slow = follower_of(cluster)
+    slow = cluster.followers()[0]
     cluster.slow_disk(slow, 800)
     syncs = cluster.disk_counters(slow).by_kind[Operation.SYNC]
     for number in range(100):
@@ -107,7 +107,7 @@ def test_full_disk_rejects_writes_serves_reads_and_recovers(
             while True:
                 client.put("fill", b"x" * 100_000)
         assert client.get("k") == b"v"
-        cluster.free_disk(1)
+        cluster.heal_disk(1)  # Unlike `free_disk`, this never restarts the node.
         cluster.wait_for(lambda: accepts_writes(client), what="writes to resume")
         cluster.restart(1)
         cluster.wait_for_leader()
@@ -122,13 +122,12 @@ def accepts_writes(client: Client) -> bool:
 
 
 def test_one_full_disk_does_not_block_writes(cluster: LocalCluster, client: Client) -> None:
-    full = follower_of(cluster)
+    full = cluster.followers()[0]
     cluster.fill_disk(full, free_bytes=10 << 20)
     for number in range(50):
         client.put(f"k{number}", b"x" * 10_000)
-    cluster.free_disk(full)
-    cluster.wait_for_convergence()
-    cluster.assert_hashes_equal()
+    cluster.heal_disk(full)
+    assert cluster.assert_hashes_equal().nodes == cluster.ids
 
 
 def test_short_writes_are_retried(cluster: LocalCluster, client: Client) -> None:

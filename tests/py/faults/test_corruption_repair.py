@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from kvcluster import Client, LocalCluster
-from tests.py.support.clusters import StartCluster, follower_of
+from tests.py.support.clusters import StartCluster
 
 
 def flip_bit(path: Path, offset: int) -> None:
@@ -43,7 +43,7 @@ def test_corrupt_log_is_repaired_automatically(
     cluster: LocalCluster, client: Client, offset: int
 ) -> None:
     fill(cluster, client)
-    victim = follower_of(cluster)
+    victim = cluster.followers()[0]
     cluster.kill(victim)
     flip_bit(cluster.data_dir(victim) / "wal" / "segment-0000000001", offset)
     cluster.restart(victim)
@@ -74,7 +74,7 @@ def test_corrupt_checkpoint_is_repaired_automatically(
         for number in range(60):
             client.put(f"large{number}", b"v" * 65536)
         cluster.wait_for_convergence()
-        victim = follower_of(cluster)
+        victim = cluster.followers()[0]
         cluster.stop(victim)
         data_file = next(cluster.data_dir(victim).glob("checkpoint-*/data.mdb"))
         flip_bit(data_file, page * 4096 + 20)
@@ -85,7 +85,7 @@ def test_corrupt_checkpoint_is_repaired_automatically(
 
 def test_corrupt_identity_file_prevents_startup(cluster: LocalCluster, client: Client) -> None:
     fill(cluster, client, 5)
-    victim = follower_of(cluster)
+    victim = cluster.followers()[0]
     cluster.kill(victim)
     flip_bit(cluster.data_dir(victim) / "identity", 30)
     cluster.restart(victim)

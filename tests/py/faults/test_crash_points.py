@@ -144,7 +144,7 @@ def test_crash_during_snapshot_install_is_recoverable(all_points: bool, kinds: O
         written = WriteLog()
         sample = range(1, 40) if all_points else (1, 3, 6, 12)
         for number in sample:
-            lagging = next(node for node in cluster.ids if node != cluster.wait_for_leader())
+            lagging = cluster.followers()[0]
             cluster.kill(lagging)
             for count in range(60):
                 assert written.write(client, f"k{count % 10}")

@@ -98,7 +98,7 @@ class SmallCluster:
 
     def remove_ballast(self, node: int) -> None:
         if self._root is None:
-            self.cluster.free_disk(node)
+            self.cluster.heal_disk(node)
         else:
             self._ballast(node).unlink()
 

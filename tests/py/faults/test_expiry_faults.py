@@ -5,7 +5,7 @@ import time
 import pytest
 import redis
 
-from tests.py.support.clusters import StartCluster, follower_of
+from tests.py.support.clusters import StartCluster
 
 TTL_MS = 600_000
 
@@ -30,7 +30,7 @@ def test_read_just_after_deadline_finds_nothing(start_cluster: StartCluster) -> 
 
 def test_readonly_hides_expired_stream_without_majority(start_cluster: StartCluster) -> None:
     cluster = start_cluster()
-    node = follower_of(cluster)
+    node = cluster.followers()[0]
     with cluster.node_client(node, single_connection_client=True) as client:
         client.xadd("events", {"f": "v"})
         assert client.pexpire("events", 2000)

@@ -90,7 +90,7 @@ def test_data_survives_full_cluster_restart(cluster: LocalCluster, client: Clien
 
 @pytest.mark.usefixtures("data_in_memory")
 def test_lagging_node_catches_up_from_log(cluster: LocalCluster, client: Client) -> None:
-    lagging = next(node for node in cluster.ids if node != cluster.wait_for_leader())
+    lagging = cluster.followers()[0]
     cluster.kill(lagging)
     for number in range(500):
         client.put(f"k{number % 50}", str(number))
@@ -110,7 +110,7 @@ def test_lagging_node_catches_up_from_snapshot(start_cluster: StartCluster) -> N
             "retained-log-bytes": 16 * 1024,
         }
     )
-    lagging = next(node for node in cluster.ids if node != cluster.wait_for_leader())
+    lagging = cluster.followers()[0]
     cluster.kill(lagging)
     with cluster.client() as client:
         for number in range(300):

@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 
 from tests.campaigns.harness.resp import Connection
-from tests.py.support.clusters import StartCluster, follower_of
+from tests.py.support.clusters import StartCluster
 from tests.py.support.outages import ENDLESS, cut_all_links, outlast_an_election, start_steady
 from tests.py.support.timing import SHORT_ELECTION_MS
 
@@ -62,7 +62,7 @@ def test_late_reply_grants_no_lock(start_cluster: StartCluster, node: int) -> No
 
 def test_lock_that_waited_for_a_leader_has_a_fresh_ttl(start_cluster: StartCluster) -> None:
     cluster = start_cluster(election_timeout_ms=SHORT_ELECTION_MS, options=ENDLESS)
-    node = follower_of(cluster)
+    node = cluster.followers()[0]
     cut_all_links(cluster)
     with Connection(cluster.port(node)) as client:
         client.send([["SET", "lock", "holder", "NX", "PX", 2 * TTL_MS]])

@@ -21,7 +21,7 @@ def events(cluster: LocalCluster, name: str) -> list[str]:
 @pytest.mark.usefixtures("data_in_memory")
 def test_member_rejoins_after_disk_loss(start_cluster: StartCluster) -> None:
     cluster = start_cluster(options=FAST_REPLACEMENT)
-    lost = next(node for node in cluster.ids if node != cluster.wait_for_leader())
+    lost = cluster.followers()[0]
     with cluster.client() as client:
         for number in range(200):
             client.put(f"k{number}", "v")
@@ -97,7 +97,7 @@ def test_first_node_does_not_become_a_second_cluster(start_cluster: StartCluster
 @pytest.mark.usefixtures("data_in_memory")
 def test_copied_data_directory_is_rejected(start_cluster: StartCluster, tmp_path: Path) -> None:
     cluster = start_cluster()
-    member = next(node for node in cluster.ids if node != cluster.wait_for_leader())
+    member = cluster.followers()[0]
     with cluster.client() as client:
         client.put("k", "v")
         cluster.stop(member)

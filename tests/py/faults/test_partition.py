@@ -8,11 +8,6 @@ from tests.py.support.clusters import CALL_SECONDS, StartCluster
 from tests.py.support.timing import BEYOND_ELECTION_MS, SHORT_ELECTION_MS
 
 
-def leader_and_followers(cluster: LocalCluster) -> tuple[int, list[int]]:
-    leader = cluster.wait_for_leader()
-    return leader, [node for node in cluster.ids if node != leader]
-
-
 def assert_not_served(cluster: LocalCluster, node: int, *command: str) -> None:
     """Uses plain redis-py, because `Client` would fail over to the majority."""
     with cluster.node_client(node) as client:
@@ -26,8 +21,8 @@ def test_minority_leader_serves_no_stale_reads(start_cluster: StartCluster) -> N
     cluster = start_cluster(election_timeout_ms=SHORT_ELECTION_MS)
     with cluster.client() as client:
         client.put("k", "old")
-    leader, followers = leader_and_followers(cluster)
-    cluster.partition([leader], followers)
+    leader, followers = cluster.wait_for_leader(), cluster.followers()
+    cluster.isolate(leader)
     cluster.wait_for_leader(among=followers)
     with Client([cluster.address(followers[0])], timeout=CALL_SECONDS) as majority:
         majority.put("k", "new")
@@ -39,15 +34,15 @@ def test_minority_leader_acknowledges_no_writes(start_cluster: StartCluster) -> 
     """The write waits until its timeout, long after the leader has stepped down."""
     options = {"request-timeout-ms": 2000, "leader-wait-ms": 2000}
     cluster = start_cluster(election_timeout_ms=SHORT_ELECTION_MS, options=options)
-    leader, followers = leader_and_followers(cluster)
-    cluster.partition([leader], followers)
+    leader, followers = cluster.wait_for_leader(), cluster.followers()
+    cluster.isolate(leader)
     assert_not_served(cluster, leader, "SET", "k", "lost")
     cluster.wait_for_leader(among=followers)
 
 
 def test_minority_leader_steps_down(cluster: LocalCluster) -> None:
-    leader, followers = leader_and_followers(cluster)
-    cluster.partition([leader], followers)
+    leader = cluster.wait_for_leader()
+    cluster.isolate(leader)
     cluster.wait_for(lambda: cluster.status(leader).role != "leader", what="stepping down")
     cluster.wait_for(
         lambda: (
@@ -60,8 +55,8 @@ def test_minority_leader_steps_down(cluster: LocalCluster) -> None:
 def test_minority_catches_up_after_heal(
     cluster: LocalCluster,
 ) -> None:
-    leader, followers = leader_and_followers(cluster)
-    cluster.partition([leader], followers)
+    leader, followers = cluster.wait_for_leader(), cluster.followers()
+    cluster.isolate(leader)
     cluster.wait_for_leader(among=followers)
     with Client([cluster.address(node) for node in followers], timeout=CALL_SECONDS) as majority:
         for number in range(100):
@@ -72,7 +67,7 @@ def test_minority_catches_up_after_heal(
 
 
 def test_rejoining_node_does_not_disrupt_leader(cluster: LocalCluster) -> None:
-    leader, followers = leader_and_followers(cluster)
+    leader, followers = cluster.wait_for_leader(), cluster.followers()
     isolated, other = followers
     cluster.partition([isolated], [leader, other])
     cluster.wait_for(lambda: cluster.status(isolated).role != "follower", what="campaigning")
@@ -84,7 +79,7 @@ def test_rejoining_node_does_not_disrupt_leader(cluster: LocalCluster) -> None:
 
 
 def test_cut_between_followers_causes_no_election(cluster: LocalCluster) -> None:
-    leader, followers = leader_and_followers(cluster)
+    leader, followers = cluster.wait_for_leader(), cluster.followers()
     cluster.cut(followers[0], followers[1])
     cluster.cut(followers[1], followers[0])
     term = cluster.status(leader).term

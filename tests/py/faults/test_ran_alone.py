@@ -10,6 +10,7 @@ import pytest
 from kvcluster import Client, LocalCluster
 from kvcluster.native.binaries import find_binary
 from kvcluster.process.node import NodeProcess, plan_node
+from kvcluster.testing.disk_faults import EXIT_STORAGE
 from tests.py.support.clusters import CALL_SECONDS, StartCluster
 
 
@@ -108,7 +109,7 @@ def test_second_node_with_data_stops_and_its_advice_works(
     stopped.restart(1)
     stopped.wait_for(lambda: stopped.status(1).ready, what="service while the peers are down")
     stopped.restart(2)
-    stopped.wait_for(lambda: 2 not in stopped.running, what="the exit")
+    assert stopped.wait_for_exit(2) == EXIT_STORAGE
     assert any("node 1 has another cluster" in event.message for event in stopped.timeline())
     assert stopped.status(1).ready
 

@@ -218,7 +218,7 @@ def test_job_is_recorded_or_returns_after_short_partition(
     run(cluster, "RPUSH", "jobs", *JOBS)
     node = node_with_role(cluster, role)
     with connect(cluster, node) as recorder, held_pops(cluster, node, "BLPOP jobs 0") as worker:
-        cluster.partition([node], [other for other in cluster.ids if other != node])
+        cluster.isolate(node)
         recorder.sendall(b"RPUSH unacked a\r\n")
         assert read_replies(worker, 2) == [FILLER, [b"jobs", b"a"]]
         # Two failed reads outlast a confirmation's wait for a leader, but take less than the 5 s

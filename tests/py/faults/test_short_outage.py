@@ -14,7 +14,7 @@ from kvcluster.client.sync import Client
 from kvcluster.native.binaries import find_binary
 from tests.campaigns.harness.commands import capture
 from tests.campaigns.harness.resp import Connection
-from tests.py.support.clusters import StartCluster, follower_of
+from tests.py.support.clusters import StartCluster
 from tests.py.support.outages import (
     ENDLESS,
     LONG_ABSENCE_MS,
@@ -32,7 +32,7 @@ NEW_USER = ["ACL", "SETUSER", "app", "on", ">secret", "~*", "&*", "+@all"]
 @pytest.mark.parametrize("on_leader", [True, False])
 def test_redis_clients_see_only_a_pause(start_cluster: StartCluster, on_leader: bool) -> None:
     cluster = start_cluster(election_timeout_ms=SHORT_ELECTION_MS, options=ENDLESS)
-    node = cluster.wait_for_leader() if on_leader else follower_of(cluster)
+    node = cluster.wait_for_leader() if on_leader else cluster.followers()[0]
     expected: dict[str, list[object]] = {
         "INCR a, GET a, INCR a": [1, b"1", 2],
         "WATCH b, MULTI, INCR b, EXEC": [b"OK", b"OK", b"QUEUED", [1]],
@@ -91,7 +91,7 @@ def test_pipeline_is_dropped_after_a_hang_up(start_cluster: StartCluster, first:
     cluster = start_cluster(
         election_timeout_ms=SHORT_ELECTION_MS, options={**ENDLESS, "max-pipeline-depth": 20}
     )
-    node = follower_of(cluster)
+    node = cluster.followers()[0]
     with Connection(cluster.port(node)) as client:
         assert client.call(NEW_USER) == b"OK"
         cut_all_links(cluster)
@@ -104,7 +104,7 @@ def test_pipeline_is_dropped_after_a_hang_up(start_cluster: StartCluster, first:
 
 def test_stopping_node_fails_the_waiting_commands(start_cluster: StartCluster) -> None:
     cluster = start_cluster(election_timeout_ms=SHORT_ELECTION_MS, options=ENDLESS)
-    node = follower_of(cluster)
+    node = cluster.followers()[0]
     cut_all_links(cluster)
     with Connection(cluster.port(node)) as writer, Connection(cluster.port(node)) as reader:
         writer.send([["SET", "k", "v"]])
@@ -124,7 +124,7 @@ def test_own_clients_and_health_checks_do_not_wait(
         election_timeout_ms=SHORT_ELECTION_MS,
         options={**ENDLESS, "requirepass-file": str(password)},
     )
-    node = follower_of(cluster)
+    node = cluster.followers()[0]
     with cluster.node_client(node) as admin:
         admin.execute_command(*NEW_USER)
     for other in set(cluster.ids) - {node}:

@@ -12,7 +12,7 @@ from kvcluster.learn.demo.failover import FailoverDemo
 from kvcluster.learn.gate.week12 import Week12
 from kvcluster.native.binaries import find_binary
 from tests.campaigns.harness.commands import capture
-from tests.py.support.clusters import StartCluster, follower_of
+from tests.py.support.clusters import StartCluster
 from tests.py.support.shell_driver import ShellDriver
 from tests.py.support.stored_values import change_last_byte
 
@@ -40,7 +40,7 @@ def save_on_follower(cluster: LocalCluster) -> int:
     with cluster.client() as client:
         client.set("key", VALUE)
     cluster.wait_for_convergence()
-    follower = follower_of(cluster)
+    follower = cluster.followers()[0]
     with cluster.node_client(follower) as node:
         node.save()
     return follower

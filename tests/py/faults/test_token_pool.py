@@ -15,7 +15,7 @@ import pytest
 from kvcluster import LocalCluster
 from tests.campaigns.harness.pops import wait_for_pending_pops
 from tests.campaigns.harness.resp import Connection
-from tests.py.support.clusters import StartCluster, follower_of
+from tests.py.support.clusters import StartCluster
 from tests.py.support.effort import sized
 
 pytestmark = pytest.mark.usefixtures("data_in_memory")
@@ -49,7 +49,7 @@ def test_released_token_is_not_duplicated_by_crash(
 
 
 def test_holders_on_healthy_follower_keep_their_connections(cluster: LocalCluster) -> None:
-    port, holders, rounds = cluster.port(follower_of(cluster)), 40, sized(brief=15, full=50)
+    port, holders, rounds = cluster.port(cluster.followers()[0]), 40, sized(brief=15, full=50)
 
     def hold_tokens(seed: int) -> None:
         draw = random.Random(seed)

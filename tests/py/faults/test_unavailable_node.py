@@ -11,7 +11,7 @@ import pytest
 from kvcluster import LocalCluster
 from tests.campaigns.harness.resp import Connection
 from tests.campaigns.harness.servers import redis_server
-from tests.py.support.clusters import PatientCluster, StartCluster, follower_of
+from tests.py.support.clusters import PatientCluster, StartCluster
 from tests.py.support.http import get
 from tests.py.support.outages import replies_until_closed
 from tests.py.support.timing import SHORT_ELECTION_MS
@@ -127,7 +127,7 @@ async def test_node_clients_of_kvcluster_stay(unavailable: LocalCluster) -> None
 
 def test_waiting_commands_get_the_reason_before_the_close(start_cluster: StartCluster) -> None:
     cluster = start_cluster(election_timeout_ms=SHORT_ELECTION_MS, options={"leader-wait-ms": 2000})
-    node = follower_of(cluster)
+    node = cluster.followers()[0]
     with ExitStack() as stack:
         clients = [stack.enter_context(Connection(cluster.port(node))) for _ in range(3)]
         cluster.partition()

@@ -8,11 +8,10 @@ import pytest
 from kvcluster import LocalCluster
 from tests.campaigns.harness.pops import held_pops, wait_for_pending_pops
 from tests.campaigns.harness.resp import Connection
-from tests.py.support.clusters import StartCluster, follower_of
+from tests.py.support.clusters import StartCluster
 from tests.py.support.outages import (
     LONG_ABSENCE_MS,
     call_after_return,
-    cut_off,
     replies_until_closed,
     serve_without,
     start_steady,
@@ -50,10 +49,10 @@ def test_job_returns_if_its_node_fails_the_worker(
     """Celery records a job on a second connection, and drops the job if that fails."""
     cluster = start_cluster(election_timeout_ms=SHORT_ELECTION_MS, options={"leader-wait-ms": 2000})
     push_job(cluster)
-    node = cluster.wait_for_leader() if role == "leader" else follower_of(cluster)
+    node = cluster.wait_for_leader() if role == "leader" else cluster.followers()[0]
     with held_pops(cluster, node, "BLPOP jobs 0") as worker:
         if scope == "node":
-            cut_off(cluster, node)
+            cluster.isolate(node)
         else:
             cluster.partition()
         receive_job(worker)
@@ -69,12 +68,12 @@ def test_job_returns_after_a_long_absence(start_cluster: StartCluster) -> None:
     """The absence ends before the leader would return the pop by itself, after 5 s."""
     cluster = start_cluster(election_timeout_ms=SHORT_ELECTION_MS)
     push_job(cluster)
-    node = follower_of(cluster)
+    node = cluster.followers()[0]
     with (
         Connection(cluster.port(node)) as recorder,
         held_pops(cluster, node, "BLPOP jobs 0") as worker,
     ):
-        cut_off(cluster, node)
+        cluster.isolate(node)
         receive_job(worker)
         recorder.send([["RPUSH", "unacked", "job"]])
         serve_without(cluster, node, LONG_ABSENCE_MS)
@@ -88,7 +87,7 @@ def test_dropped_write_returns_no_job_of_another_connection(start_cluster: Start
     cluster, node = start_steady(start_cluster), 2
     push_job(cluster)
     with held_pops(cluster, node, "BLPOP jobs 0") as worker:
-        cut_off(cluster, node)
+        cluster.isolate(node)
         receive_job(worker)
         with Connection(cluster.port(node)) as other:
             other.send([["SET", "dropped", "v"]])

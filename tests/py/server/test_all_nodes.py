@@ -8,7 +8,7 @@ import redis
 
 from kvcluster import LocalCluster
 from tests.campaigns.harness.resp import Connection
-from tests.py.support.clusters import StartCluster, followers, wait_for_peers
+from tests.py.support.clusters import StartCluster, wait_for_peers
 
 LOG_ALL = {"slowlog-log-slower-than": 0, "slowlog-max-len": 10_000}
 
@@ -26,7 +26,7 @@ def timeouts(cluster: LocalCluster) -> list[str]:
 def test_slow_script_has_one_entry_on_every_node(start_cluster: StartCluster, name: str) -> None:
     cluster = start_cluster(faults=False, options={"max-execution-time-ms": 50})
     wait_for_peers(cluster)
-    own, other = followers(cluster)
+    own, other = cluster.followers()
     script = [name, "while true do end", "0"]
     with Connection(cluster.port(own)) as job:
         job.pipeline([["CLIENT", "SETNAME", "job"], script])

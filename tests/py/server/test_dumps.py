@@ -19,7 +19,7 @@ from kvcluster import LocalCluster
 from kvcluster.testing.disk_faults import Operation
 from tests.campaigns.harness.processes import in_background
 from tests.campaigns.harness.servers import redis_server
-from tests.py.support.clusters import StartCluster, follower_of
+from tests.py.support.clusters import StartCluster
 
 
 def dump_of(cluster: LocalCluster, node: int = 1) -> Path:
@@ -178,7 +178,7 @@ def test_concurrent_saves_each_include_their_write(single: LocalCluster, node: r
 def test_follower_includes_acknowledged_writes_or_fails(
     cluster: LocalCluster, tmp_path: Path
 ) -> None:
-    follower, copy = follower_of(cluster), tmp_path / "copy.rdb"
+    follower, copy = cluster.followers()[0], tmp_path / "copy.rdb"
     enable_dumps(cluster, follower)
     others = [member for member in cluster.ids if member != follower]
     with cluster.client() as client, cluster.node_client(follower, socket_timeout=30) as node:
@@ -220,7 +220,7 @@ def test_full_disk_keeps_the_previous_dump(
 def test_corrupt_record_fails_the_transfer_and_starts_a_repair(
     cluster: LocalCluster, tmp_path: Path
 ) -> None:
-    victim, dump = follower_of(cluster), tmp_path / "copy.rdb"
+    victim, dump = cluster.followers()[0], tmp_path / "copy.rdb"
     with cluster.node_client(victim, socket_timeout=60) as client:
         client.set("k", "the intact value")
         client.save()

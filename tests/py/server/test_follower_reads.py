@@ -3,11 +3,10 @@
 from __future__ import annotations
 
 from kvcluster import Client, LocalCluster
-from tests.py.support.clusters import followers
 
 
 def test_mixed_pipeline_keeps_its_order(shared_cluster: LocalCluster) -> None:
-    with shared_cluster.node_client(followers(shared_cluster)[0]) as follower:
+    with shared_cluster.node_client(shared_cluster.followers()[0]) as follower:
         pipeline = follower.pipeline(transaction=False)
         for _ in range(100):
             pipeline.append("mixed", "x")
@@ -16,7 +15,7 @@ def test_mixed_pipeline_keeps_its_order(shared_cluster: LocalCluster) -> None:
 
 
 def test_wait_counts_the_followers_that_have_the_write(cluster: LocalCluster) -> None:
-    survivor, victim = followers(cluster)
+    survivor, victim = cluster.followers()
     with cluster.node_client(survivor) as follower:
         follower.set("k", "1")
         assert follower.wait(2, 0) == 2

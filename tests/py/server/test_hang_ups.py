@@ -13,7 +13,7 @@ import pytest
 from kvcluster import LocalCluster
 from kvcluster.asyncio import Client as AsyncClient
 from tests.campaigns.harness.resp import ClosedError, Connection, pack
-from tests.py.support.clusters import StartCluster, follower_of
+from tests.py.support.clusters import StartCluster
 from tests.py.support.outages import start_steady
 from tests.py.support.timing import cpu_seconds
 
@@ -75,7 +75,7 @@ def test_all_commands_run_after_hang_up(
     cluster = start_steady(start_cluster, tls=tls, heartbeat_ms=HEARTBEAT_MS)
     with cluster.client() as client:
         client.set("large", bytes(1 << 20))
-        for node in (cluster.wait_for_leader(), follower_of(cluster)):
+        for node in (cluster.wait_for_leader(), cluster.followers()[0]):
             for name, commands in INCREMENTS.items():
                 client.delete("count")
                 send_and_hang_up(cluster, node, pack(commands * 300), reset=reset)
@@ -93,7 +93,7 @@ def test_replays_for_closed_connections_do_not_delay_other_clients(
     start_cluster: StartCluster, role: str, command: list[str]
 ) -> None:
     cluster = start_steady(start_cluster, faults=False, heartbeat_ms=HEARTBEAT_MS)
-    node = cluster.wait_for_leader() if role == "leader" else follower_of(cluster)
+    node = cluster.wait_for_leader() if role == "leader" else cluster.followers()[0]
     port = cluster.port(node)
 
     def work_done() -> float:

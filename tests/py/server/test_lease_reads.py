@@ -3,7 +3,7 @@
 import pytest
 
 from kvcluster import Client, KvError, LocalCluster
-from tests.py.support.clusters import CALL_SECONDS, StartCluster, followers
+from tests.py.support.clusters import CALL_SECONDS, StartCluster
 
 # A lease is 90% of the minimum election timeout. A slow machine must reply within it.
 ELECTION_TIMEOUT_MS = (3000, 3400)
@@ -27,7 +27,7 @@ def test_leader_serves_reads_without_quorum_until_lease_expires(
     lease_cluster: LocalCluster,
 ) -> None:
     leader = lease_cluster.wait_for_leader()
-    others = followers(lease_cluster)
+    others = lease_cluster.followers()
     with lease_cluster.client() as writer, single_node_client(lease_cluster, leader, 2.0) as client:
         writer.put("k", "v")
         lease_cluster.wait_for(
@@ -54,7 +54,7 @@ def test_reads_require_quorum_by_default(start_cluster: StartCluster) -> None:
     with cluster.client() as writer, single_node_client(cluster, leader, 0.5) as client:
         writer.put("k", "v")
         assert lease_left_ms(cluster, leader) == 0
-        for node in followers(cluster):
+        for node in cluster.followers():
             cluster.pause(node)
         with pytest.raises(KvError):
             client.get("k")
@@ -63,7 +63,7 @@ def test_reads_require_quorum_by_default(start_cluster: StartCluster) -> None:
 def test_partitioned_leader_serves_no_stale_read(start_cluster: StartCluster) -> None:
     cluster = start_cluster(options={"lease-reads": True})
     leader = cluster.wait_for_leader()
-    others = followers(cluster)
+    others = cluster.followers()
     with single_node_client(cluster, leader, 0.3) as isolated, cluster.client() as client:
         client.put("k", "old")
         cluster.partition([leader], others)

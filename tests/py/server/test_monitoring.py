@@ -69,7 +69,7 @@ def warnings(cluster: LocalCluster) -> list[str]:
 
 def test_follower_is_ready_only_with_leader(start_cluster: StartCluster) -> None:
     cluster = start_cluster(options={"http-port": 0})
-    follower = min(set(cluster.ids) - {cluster.wait_for_leader()})
+    follower = cluster.followers()[0]
 
     def signals() -> set[bool]:
         return {
@@ -88,7 +88,7 @@ def test_follower_is_ready_only_with_leader(start_cluster: StartCluster) -> None
 
 def test_hung_member_is_reported(start_cluster: StartCluster) -> None:
     cluster = start_cluster(options={"http-port": 0})
-    hung = min(set(cluster.ids) - {cluster.wait_for_leader()})
+    hung = cluster.followers()[0]
     cluster.pause(hung)
     cluster.wait_for(
         lambda: any(f"cannot reach node {hung}" in line for line in warnings(cluster)),

@@ -197,7 +197,7 @@ def test_wiped_node_is_rejected_if_replacement_is_disabled(
     start_cluster: StartCluster,
 ) -> None:
     cluster = start_cluster(options={"replace-lost-disk-seconds": 0})
-    wiped = next(node for node in cluster.ids if node != cluster.wait_for_leader())
+    wiped = cluster.followers()[0]
     with cluster.client() as client:
         client.put("k", "v")
         cluster.kill(wiped)

@@ -218,7 +218,7 @@ def test_fan_out_larger_than_client_memory(start_cluster: StartCluster) -> None:
 
 def test_cluster_client_over_tls(start_cluster: StartCluster) -> None:
     cluster = start_cluster(tls=True, faults=False, options={"cluster-enabled": True})
-    follower = next(node for node in cluster.ids if node != cluster.wait_for_leader())
+    follower = cluster.followers()[0]
     ca = str(cluster.authority.file)
     client = RedisCluster("127.0.0.1", cluster.port(follower), ssl=True, ssl_ca_certs=ca)
     assert client.set("k", "v")

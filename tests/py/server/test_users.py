@@ -74,7 +74,7 @@ def test_rules_apply_to_rest_of_pipeline(shared_cluster: LocalCluster, node: int
 
 
 def test_redis_py_manages_users(shared_cluster: LocalCluster) -> None:
-    follower = next(n for n in shared_cluster.ids if n != shared_cluster.wait_for_leader())
+    follower = shared_cluster.followers()[0]
     with redis.Redis(port=shared_cluster.port(follower), decode_responses=True) as admin:
         assert admin.acl_setuser(
             "eve",
@@ -132,7 +132,7 @@ def test_kvcluster_clients_log_in_as_user(shared_cluster: LocalCluster) -> None:
 
 def test_revoking_permission_aborts_watch_and_blocked_read(shared_cluster: LocalCluster) -> None:
     set_user(shared_cluster, "watcher", APP_RULES)
-    node = next(n for n in shared_cluster.ids if n != shared_cluster.wait_for_leader())
+    node = shared_cluster.followers()[0]
     home = shared_cluster.address(node)
     with (
         Client([home], username="watcher", password="secret", home=home) as client,

@@ -68,15 +68,6 @@ def background_writes(cluster: LocalCluster) -> Iterator[list[int]]:
         yield acknowledged
 
 
-def followers(cluster: LocalCluster) -> list[int]:
-    leader = cluster.wait_for_leader()
-    return [node for node in cluster.ids if node != leader]
-
-
-def follower_of(cluster: LocalCluster) -> int:
-    return followers(cluster)[0]
-
-
 def wait_for_peers(cluster: LocalCluster) -> None:
     """Waits until every node gets answers from all others, as for CLIENT LIST and CONFIG SET."""
 

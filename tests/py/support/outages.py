@@ -26,10 +26,6 @@ def start_steady(start_cluster: StartCluster, **options: Any) -> LocalCluster:
     return cluster
 
 
-def cut_off(cluster: LocalCluster, node: int) -> None:
-    cluster.partition(set(cluster.ids) - {node})
-
-
 def cut_all_links(cluster: LocalCluster) -> None:
     """Returns once no node has a leader. No node is away, because the others do not serve."""
     cluster.partition()

@@ -210,6 +210,20 @@ def test_unmodeled_command_is_not_sent(history: History, command: str) -> None:
 
 
 @pytest.mark.usefixtures("data_in_memory")
+def test_counters_are_recorded_in_both_directions(kv: Client) -> None:
+    history = History()
+    client = RecordedClient(history, kv, process=1)
+    assert client.setnx("stock", 10)
+    assert [client.decr("stock"), client.decr("stock", 3), client.incr("stock")] == [9, 6, 7]
+    with client.pipeline() as transaction:
+        transaction.execute_command("decr", "stock")
+        transaction.execute_command("INCR", "stock")
+        assert transaction.execute() == [6, 7]
+    assert client.unlink("stock") == 1
+    assert len(history) == 6
+    assert_linearizable(history)
+
+
 def test_concurrent_clients_are_linearizable(cluster: LocalCluster) -> None:
     history = History()
 

@@ -1,7 +1,9 @@
 """Tests `LocalCluster.url` and its faults, with clients that do not retry."""
 
+import select
 import socket
 import threading
+import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from urllib.parse import urlsplit
@@ -48,16 +50,12 @@ def single(shared_node: LocalCluster) -> LocalCluster:
     return shared_node
 
 
-def isolate(cluster: LocalCluster, node: int) -> None:
-    cluster.partition(set(cluster.ids) - {node})
-
-
 Action = Callable[[LocalCluster, int], object]
 LOSSES: dict[str, tuple[Action, Action]] = {
     "kill": (LocalCluster.kill, LocalCluster.restart),
     "stop": (LocalCluster.stop, LocalCluster.restart),
     "pause": (LocalCluster.pause, LocalCluster.resume),
-    "isolate": (isolate, lambda cluster, _: cluster.heal()),
+    "isolate": (LocalCluster.isolate, lambda cluster, _: cluster.heal()),
     "remove": (LocalCluster.remove_node, lambda cluster, _: cluster.add_node()),
 }
 
@@ -240,3 +238,51 @@ def test_close_releases_port_and_threads() -> None:
     assert set(threading.enumerate()) <= threads
     with pytest.raises(ValueError, match="not running"):
         connect(cluster)
+
+
+def open_raw(cluster: LocalCluster, timeout: float = CALL_SECONDS) -> socket.socket:
+    return socket.create_connection(("127.0.0.1", urlsplit(cluster.url).port or 0), timeout)
+
+
+def test_delays_of_a_pipeline_overlap_and_keep_the_order(single: LocalCluster) -> None:
+    single.delay_connections(200)
+    start = time.monotonic()
+    # One delay after another would exceed the timeout of the exchange many times.
+    replies = exchange(single.url, b"INCR n\r\n" * 5000)
+    assert time.monotonic() - start >= 0.2
+    assert replies == b"".join(b":%d\r\n" % n for n in range(1, 5001))
+
+
+@pytest.mark.parametrize("new", [True, False])
+def test_silenced_connection_gets_nothing_until_healed(single: LocalCluster, new: bool) -> None:
+    with open_raw(single) as old, open_raw(single) as unused:
+        old.sendall(b"SUBSCRIBE news\r\n")
+        with old.makefile("rb") as replies:
+            assert b":1\r\n" in replies
+        single.silence_connections(new=new)
+        unused.sendall(b"SET k v\r\n")
+        with single.node_client(1) as direct:
+            direct.publish("news", "unheard")
+        single.restart(1)  # Not even the end of the node's connection gets through.
+        if new:
+            with pytest.raises(TimeoutError):
+                open_raw(single, timeout=0.3)
+        else:
+            assert exchange(single.url, b"PING\r\n") == b"+PONG\r\n"
+        assert select.select([old, unused], [], [], 0.3)[0] == []
+        single.heal()
+        assert old.recv(100) == b""
+    assert exchange(single.url, b"EXISTS k\r\n") == b":0\r\n"
+
+
+def test_silence_and_delay_work_with_tls(start_cluster: StartCluster) -> None:
+    cluster = start_cluster(nodes=1, tls=True)
+    with connect(cluster) as client:
+        cluster.delay_connections(20)
+        assert client.incr("n") == 1
+        connection = client.connection_pool.get_connection()
+        cluster.silence_connections()
+        cluster.silence_connections()
+        assert not connection.can_read(timeout=0.3)
+        cluster.heal()
+        assert client.incr("n") == 2

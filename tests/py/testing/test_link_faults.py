@@ -15,7 +15,7 @@ from kvcluster.process.sockets import has_socket, socket_inode
 from kvcluster.testing.link_faults import NO_FAULTS, Channel, LinkQuality
 from kvcluster.testing.link_proxy import LinkProxy
 from kvcluster.testing.waiting import wait_until
-from tests.py.support.clusters import StartCluster, follower_of
+from tests.py.support.clusters import StartCluster
 from tests.py.support.effort import sized
 from tests.py.support.processes import forked_child
 from tests.py.support.timing import BEYOND_ELECTION_MS, SHORT_ELECTION_MS
@@ -177,9 +177,9 @@ def test_connection_made_during_a_slow_launch_is_attributed(
         return process
 
     launched: list[float] = []
-    leader, node = cluster.wait_for_leader(), follower_of(cluster)
+    leader, node = cluster.wait_for_leader(), cluster.followers()[0]
     cluster.kill(node)
-    monkeypatch.setattr("kvcluster.testing.local_cluster.NodeProcess", launch_slowly)
+    monkeypatch.setattr("kvcluster.testing.cluster_processes.NodeProcess", launch_slowly)
     cluster.restart(node)
     cluster.wait_for(lambda: cluster.arrivals(node, leader)[-1] > launched[0], what="an arrival")
 

@@ -5,6 +5,7 @@ import select
 import signal
 import subprocess
 import sys
+from importlib import import_module
 from pathlib import Path
 
 import pytest
@@ -44,6 +45,7 @@ def spawn_owner(epilogue: str) -> "subprocess.Popen[str]":
         [sys.executable, "-c", OWNER_SCRIPT.format(epilogue=epilogue)],
         stdout=subprocess.PIPE,
         text=True,
+        start_new_session=True,
     )
 
 
@@ -76,6 +78,24 @@ def test_owner_exit_removes_processes_and_files(epilogue: str) -> None:
     with owner:
         assert owner.stdout is not None
         directory, *pids = owner.stdout.readline().split()
+    wait_for_exit([int(pid) for pid in pids])
+    wait_until(lambda: not Path(directory).exists(), what="removal of the directory")
+
+
+def test_nodes_survive_interrupt_and_end_with_their_owner() -> None:
+    """Jupyter's stop button sends SIGINT to the process group of the kernel."""
+    epilogue = """
+signal.signal(signal.SIGINT, lambda *_: None)
+os.killpg(0, signal.SIGINT)
+with cluster.client(timeout=60) as client:
+    client.set("k", "v")
+print(*cluster.assert_hashes_equal().nodes, flush=True)
+os.killpg(0, signal.SIGKILL)
+"""
+    with spawn_owner(epilogue) as owner:
+        assert owner.stdout is not None
+        directory, *pids = owner.stdout.readline().split()
+        assert owner.stdout.readline() == "1 2 3\n"
     wait_for_exit([int(pid) for pid in pids])
     wait_until(lambda: not Path(directory).exists(), what="removal of the directory")
 
@@ -131,10 +151,67 @@ def test_invalid_arguments_are_reported(start_cluster: StartCluster) -> None:
     cluster = start_cluster(nodes=2)
     with pytest.raises(ValueError, match="there is no node 3: the IDs are 1 and 2"):
         cluster.kill(3)
-    for sides in ([[1], [2, 3]], [[1, 2], [2]]):
+    for sides in ([[1], [2, 3]], [[1, 2], [2]], [[1, 2]]):
         with pytest.raises(ValueError, match="invalid partition"):
             cluster.partition(*sides)
     assert not any(event.node == 0 for event in cluster.timeline())
+
+
+def test_nodes_outside_a_partition_stay_together(start_cluster: StartCluster) -> None:
+    cluster = start_cluster(nodes=5)
+    leader, [companion, *others] = cluster.wait_for_leader(), cluster.followers()
+    cluster.partition([leader, companion])
+    assert cluster.wait_for_leader() in others
+    cluster.partition()
+    cluster.wait_for(lambda: cluster.leader() is None, what="the loss of the majority")
+
+
+def test_followers_are_the_other_running_nodes(cluster: LocalCluster) -> None:
+    cluster.kill(killed := cluster.wait_for_leader())
+    assert sorted([killed, *cluster.followers(), cluster.wait_for_leader()]) == cluster.ids
+
+
+def test_boolean_options_can_be_switched(start_cluster: StartCluster) -> None:
+    cluster = start_cluster(nodes=1, options={"lease-reads": False, "cluster-enabled": True})
+
+    def settings() -> dict[str, str]:
+        cluster.wait_for_leader()
+        with cluster.node_client(1) as client:
+            return dict(client.config_get("lease-reads", "cluster-enabled"))
+
+    assert settings() == {"lease-reads": "no", "cluster-enabled": "yes"}
+    cluster.restart(1, options={"lease-reads": True, "cluster-enabled": False})
+    assert settings() == {"lease-reads": "yes", "cluster-enabled": "no"}
+
+
+def test_free_disk_recovers_a_node_that_ran_out_of_space(
+    cluster: LocalCluster, client: Client
+) -> None:
+    full = cluster.followers()[0]
+    cluster.fill_disk(full)
+    cluster.wait_for(
+        lambda: client.set("k", bytes(1 << 20)) and cluster.disk_counters(full).injected,
+        what="a failed write",
+    )
+    cluster.free_disk(full)
+    assert cluster.assert_hashes_equal().nodes == cluster.ids
+
+
+def test_recover_reverts_every_fault(cluster: LocalCluster, client: Client) -> None:
+    leader, [first, second] = cluster.wait_for_leader(), cluster.followers()
+    cluster.break_disk(leader)
+    cluster.kill(first)
+    cluster.pause(second)
+    cluster.partition()
+    cluster.recover()
+    client.set("k", "v")
+    assert cluster.assert_hashes_equal().nodes == cluster.ids
+
+
+@pytest.mark.parametrize("package", ["", ".admin", ".cli", ".native", ".testing"])
+def test_dir_lists_every_exported_name(package: str) -> None:
+    module = import_module(f"kvcluster{package}")
+    assert set(module.__all__) <= set(dir(module))
 
 
 def test_single_node_cluster(start_cluster: StartCluster) -> None:
@@ -172,7 +249,7 @@ def test_pause_waits_until_node_is_stopped(start_cluster: StartCluster) -> None:
 
 
 def test_paused_node_is_unresponsive_until_resumed(cluster: LocalCluster) -> None:
-    follower = next(node for node in cluster.ids if node != cluster.wait_for_leader())
+    follower = cluster.followers()[0]
     cluster.pause(follower)
     assert follower not in cluster.statuses()
     cluster.resume(follower)
@@ -203,7 +280,7 @@ def test_status_and_hash_query_only_given_node(cluster: LocalCluster, client: Cl
     leader = cluster.wait_for_leader()
     follower = next(node for node in cluster.ids if node != leader)
     cluster.wait_for_convergence()
-    cluster.partition([follower], [node for node in cluster.ids if node != follower])
+    cluster.isolate(follower)
     client.put("k", "w")
     behind, ahead = cluster.full_hash(follower), cluster.full_hash(leader)
     assert behind.index < ahead.index

@@ -42,7 +42,9 @@ def test_failure_saves_artifacts_and_prints_path(pytester: pytest.Pytester) -> N
     directories = list((pytester.path / "kept").iterdir())
     assert len(directories) == 1
     assert str(directories[0]) in result.stdout.str()
-    result.stdout.fnmatch_lines([f"E*The end of */node-{node}.log:" for node in (1, 2, 3)])
+    result.stdout.fnmatch_lines(["E*The timeline of*", "E*harness: node ? killed with SIGKILL"])
+    result.stdout.fnmatch_lines(["E*node ?: became LEADER for term *"])
+    assert '{"time"' not in result.stdout.str()
     files = {
         str(file.relative_to(directories[0]))
         for file in directories[0].rglob("*")
@@ -52,6 +54,66 @@ def test_failure_saves_artifacts_and_prints_path(pytester: pytest.Pytester) -> N
     assert "killed with SIGKILL" in (directories[0] / "cluster" / "timeline.txt").read_text()
     assert len((directories[0] / "history.jsonl").read_text().splitlines()) == 2
     assert (directories[0] / "seed.txt").read_text() == "77\n"
+
+
+CRASHING_TESTS = """
+import os, signal
+import pytest
+from kvcluster import LocalCluster
+from kvcluster.testing import wait_until
+
+def crash(cluster):
+    os.kill(cluster.pid(1), signal.SIGABRT)
+    wait_until(lambda: not cluster.running, "the crash")
+
+@pytest.mark.kv_nodes(1)
+def test_crash(kv_cluster):
+    crash(kv_cluster)
+
+@pytest.mark.kv_nodes(1)
+def test_crash_and_own_failure(kv_cluster):
+    crash(kv_cluster)
+    raise KeyError("the first error")
+
+@pytest.mark.kv_nodes(1)
+def test_expected_crash(kv_cluster):
+    crash(kv_cluster)
+    kv_cluster.wait_for_exit(1)
+
+@pytest.fixture
+def crash_in_teardown(kv_cluster):
+    yield
+    crash(kv_cluster)
+
+@pytest.mark.kv_nodes(1)
+def test_late_crash(crash_in_teardown):
+    pass
+
+@pytest.fixture(scope="module")
+def shared():
+    with LocalCluster(1) as cluster:
+        yield cluster
+
+def test_shared_crash(shared):
+    crash(shared)
+
+def test_shared_recovery(shared):
+    shared.recover()
+"""
+
+
+def test_crash_fails_its_test_once(pytester: pytest.Pytester) -> None:
+    result = run(pytester, CRASHING_TESTS, "-rA", "--kv-artifacts", "kept")
+    result.assert_outcomes(passed=3, failed=3, errors=1)
+    for line in (
+        "FAILED *::test_crash *",
+        "FAILED *::test_crash_and_own_failure*",
+        "FAILED *::test_shared_crash*",
+        "ERROR *::test_late_crash*",
+    ):
+        result.stdout.fnmatch_lines([line])
+    result.stdout.fnmatch_lines(["E*KeyError: 'the first error'", "E*node 1 failed with exit*"])
+    assert len(list((pytester.path / "kept").rglob("node-1.log"))) == 3
 
 
 def test_startup_failure_saves_logs(pytester: pytest.Pytester) -> None:

@@ -53,6 +53,7 @@ def test_crash_during_query_is_reported_with_exit_code(start_cluster: StartClust
     os.kill(cluster.pid(1), signal.SIGABRT)
     with pytest.raises(NodeFailed, match="exit code -6"):
         cluster.wait_for(lambda: cluster.status(1).id == 2, what="an impossible status")
+    assert cluster.wait_for_exit(1) == -signal.SIGABRT
 
 
 def test_query_is_repeated_while_node_runs(start_cluster: StartCluster) -> None:
@@ -67,21 +68,21 @@ def test_query_is_repeated_while_node_runs(start_cluster: StartCluster) -> None:
         cluster.status(1, timeout=float("inf"))
 
 
-def test_cluster_timeout_shows_query_error_and_logs(start_cluster: StartCluster) -> None:
+def test_cluster_timeout_shows_query_error_and_timeline(start_cluster: StartCluster) -> None:
     cluster = start_cluster(nodes=1, faults=False)
     cluster.kill(1)
     with pytest.raises(Unavailable):
         cluster.status(1)
     with pytest.raises(Timeout, match="no reply from node 1") as failure:
         cluster.wait_for_leader(timeout=0)
-    log, query = failure.value.__notes__
-    assert log.endswith(cluster.log(1).read_text().splitlines()[-1])
+    timeline, query = failure.value.__notes__
+    assert timeline.endswith("harness: node 1 killed with SIGKILL")
     assert "node 1 is not running" in query
 
 
-def test_error_that_closes_cluster_shows_logs() -> None:
+def test_error_that_closes_cluster_shows_timeline() -> None:
     with (
-        pytest.raises(ConnectionRefusedError, match=r"The end of .*node-1\.log"),
+        pytest.raises(ConnectionRefusedError, match="The timeline of the cluster"),
         PatientCluster(nodes=1, faults=False),
     ):
         refuse()

@@ -53,7 +53,7 @@ class RecoveryDemo(Demo):
         "the other nodes discard the log entries that the follower needs",
     )
     def compact_past_follower(self) -> str:
-        self._lagging = self.followers()[0]
+        self._lagging = self.cluster.followers()[0]
         last_index = self.cluster.status(self._lagging).last_index
         self.cluster.kill(self._lagging)
         for number in range(120):

@@ -76,7 +76,7 @@ class ReplicationDemo(Demo):
 
     @step("Pause a follower and write 20 more keys", "the other two nodes commit all of them")
     def pause(self) -> str:
-        self._paused = self.followers()[0]
+        self._paused = self.cluster.followers()[0]
         behind = self.cluster.status(self._paused).applied_index
         self.cluster.pause(self._paused)
         self.write(sample_values("missed", range(20)))

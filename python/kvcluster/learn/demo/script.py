@@ -129,8 +129,7 @@ class Demo:
             import_module("kvcluster._core")
         start = time.monotonic()
         self.evidence.mkdir(parents=True, exist_ok=True)
-        # Detached nodes do not receive Ctrl-C, so client threads can finish their calls.
-        options = {"faults": False, "detached": True, **self.cluster_options}
+        options = {"faults": False, **self.cluster_options}
         with self.cleanup as cleanup:
             self.cluster = cleanup.enter_context(LocalCluster(keep_logs=self.evidence, **options))
             self.client = cleanup.enter_context(self.cluster.client(timeout=20.0))
@@ -159,11 +158,6 @@ class Demo:
         (self.evidence / "transcript.txt").write_text(transcript)
         events = self.cluster.timeline()
         (self.evidence / "timeline.txt").write_text(timeline_text(events, events[0].time))
-
-    def followers(self) -> list[int]:
-        """Waits for a leader and returns the ids of the other nodes."""
-        leader = self.cluster.wait_for_leader()
-        return [node for node in self.cluster.ids if node != leader]
 
     def write(self, values: Mapping[bytes, bytes]) -> list[float]:
         """Writes the values, adds them to `acknowledged` and returns each latency in ms."""

@@ -57,8 +57,8 @@ class Controller:
                 task.cancel()
             await asyncio.wait(tasks)
             await self._client.aclose()
-            await self._run_blocking(self._cluster.close)
-            self._worker.shutdown()
+            with self._worker:
+                await self._run_blocking(self._cluster.close)
 
     def json(self) -> view.Json:
         """Returns the state that the page renders."""
@@ -150,11 +150,14 @@ class Controller:
         return self._record_action(f"node {node} resumed", f"resume {node}")
 
     async def _partition(self, groups: Sequence[Sequence[int]]) -> str:
-        """Replaces the current partition. Nodes that are not listed are isolated."""
+        """Replaces the current partition. The nodes that are not listed stay together."""
         listed = [self._require_member(node) for group in groups for node in group]
         if not listed or len(listed) != len(set(listed)):
             raise ValueError("list each node in only one group, as in 1 | 2 3")
-        sides = [*groups, *([node] for node in self._cluster.ids if node not in listed)]
+        others = [node for node in self._cluster.ids if node not in listed]
+        sides = [side for side in (*groups, others) if side]
+        if len(sides) < 2:
+            raise ValueError("a partition needs at least two groups, as in 1 | 2 3")
         await self._run_blocking(self._cluster.heal_links)
         await self._run_blocking(self._cluster.partition, *sides)
         pairs = itertools.combinations(sides, 2)

@@ -36,7 +36,7 @@ def serve(*, nodes: int, port: int, on_ready: Callable[[str], None]) -> None:
     with (
         listener,
         contextlib.suppress(KeyboardInterrupt),
-        LocalCluster(nodes, detached=True) as cluster,
+        LocalCluster(nodes) as cluster,
     ):
         app = create_app(Controller(cluster), token, port, stopping=lambda: server.should_exit)
         config = uvicorn.Config(

@@ -11,7 +11,7 @@ from pathlib import Path
 
 from kvcluster.errors import KvError, NodeFailed
 from kvcluster.testing.chaos.plan import FILE_CORRUPTION, NETWORK, Fault, Kind
-from kvcluster.testing.disk_faults import Operation, When
+from kvcluster.testing.disk_faults import EXIT_DISK_FULL, EXIT_STORAGE, Operation, When
 from kvcluster.testing.link_faults import LinkQuality
 from kvcluster.testing.local_cluster import LocalCluster
 
@@ -24,8 +24,6 @@ _CORRUPTION_TIMEOUT_SECONDS = 30.0
 # Limits the restarts and reports of a node that keeps crashing.
 _RESTART_BACKOFF_SECONDS = 30.0
 _EXIT_TIMEOUT_SECONDS = 2.0
-_EXIT_STORAGE = 3
-_EXIT_DISK_FULL = 5
 
 
 @dataclass(slots=True)
@@ -102,10 +100,19 @@ class Injector:
                 continue
             if node not in self._cluster.running and node not in expected:
                 self._backoff_until[node] = now + _RESTART_BACKOFF_SECONDS
-                code = self._cluster.exit_code(node)
+                code = self._cluster.wait_for_exit(node)
                 log_tail = self._cluster.log(node).read_text(errors="replace").splitlines()[-3:]
                 self.anomalies.append(f"node {node} exited with code {code}: {log_tail}")
                 self._cluster.restart(node)
+
+    def record_exits(self) -> None:
+        """Records the failures that the end of the cluster would otherwise raise."""
+        try:
+            self._cluster.assert_no_node_failed()
+        except NodeFailed as error:
+            self.anomalies.append(str(error))
+        for node in set(self._cluster.ids) - set(self._cluster.running):
+            self._cluster.wait_for_exit(node)
 
     def heal_all(self) -> None:
         """Heals every fault, restarts stopped nodes and completes membership changes."""
@@ -198,7 +205,8 @@ class Injector:
                 injected.heal = lambda: cluster.restart(node)
             case Kind.RESTART:
                 try:
-                    if (code := cluster.stop(node)) != 0:
+                    cluster.stop(node)
+                    if (code := cluster.wait_for_exit(node)) != 0:
                         self.anomalies.append(f"node {node} exited with code {code} on SIGTERM")
                 except NodeFailed as error:
                     self.anomalies.append(str(error))
@@ -212,15 +220,14 @@ class Injector:
                 cluster.hang_disk(node)
             case Kind.SHORT_WRITES:
                 cluster.shorten_writes(node, every=1 + int(3 * severity))
-                # LMDB does not retry a short write, so a checkpoint fails as on a full disk.
-                injected.heal = lambda: self._recover(node, _EXIT_DISK_FULL)
+                injected.heal = lambda: self._recover(node, EXIT_DISK_FULL)
             case Kind.FULL_DISK:
                 cluster.fill_disk(node, free_bytes=int(100_000 * severity))
-                injected.heal = lambda: self._recover(node, _EXIT_DISK_FULL)
+                injected.heal = lambda: self._recover(node, EXIT_DISK_FULL)
             case Kind.BROKEN_DISK:
                 broken = Operation.SYNC if severity < 0.5 else Operation.WRITE
                 cluster.break_disk(node, operations=broken)
-                injected.heal = lambda: self._recover(node, _EXIT_STORAGE)
+                injected.heal = lambda: self._recover(node, EXIT_STORAGE)
             case _:
                 when = list(When)[int(severity * 3)]
                 cluster.crash_at(node, 1 + int(severity * 3000) % 40, when=when)
@@ -257,13 +264,13 @@ class Injector:
         self._cluster.heal_disk(node)
         disk = self._cluster.disk(node)
         triggered = disk.killed if expected == -signal.SIGKILL else disk.failed
-        if triggered or expected == _EXIT_DISK_FULL:
+        if triggered or expected == EXIT_DISK_FULL:
             # The node may still be exiting, or may have survived a harmless failure.
             with contextlib.suppress(KvError):
                 self._cluster.wait_for_exit(node, timeout=_EXIT_TIMEOUT_SECONDS)
         if node not in self._cluster.running:
             removed = [0] if node == self._leaving else []
-            if (code := self._cluster.exit_code(node)) not in [expected, *removed]:
+            if (code := self._cluster.wait_for_exit(node)) not in [expected, *removed]:
                 self.anomalies.append(f"node {node} exited with code {code}, not {expected}")
             self._cluster.restart(node)
 

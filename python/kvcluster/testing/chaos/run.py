@@ -116,6 +116,7 @@ def run_chaos(
             Progress(options.seconds, len(workload.history), len(injector.injected), "checking")
         )
         report.checks += _check_recovery(cluster, injector, workload)
+        injector.record_exits()
         report.calls = workload.history.operations()
         report.errors = workload.errors
         report.faults = injector.injected
@@ -179,7 +180,7 @@ def _check_recovery(cluster: LocalCluster, injector: Injector, workload: Workloa
     ]
     try:
         state_hash = cluster.assert_hashes_equal(timeout=_RECOVERY_TIMEOUT_SECONDS)
-        _wait_for_all(cluster)  # A node that exited meanwhile was not compared.
+        _wait_for_all(cluster)  # A node that stopped without an error was not compared.
         detail = f"{state_hash.keys} keys, state hash {state_hash.state[:16]}"
         checks.append(Check("checksums and state hashes match", True, detail))
         checks += [check_disk_usage(cluster), check_sync_order(cluster)]
