@@ -220,6 +220,13 @@ class ClusterView:
             self._reported.update(each for each in self._processes.values() if each.failure)
             raise NodeFailed("\n".join(failures))
 
+    def dismiss_failures(self) -> None:
+        """Treats all exits so far as expected, so that they raise no `NodeFailed`."""
+        self._past_failures.clear()
+        for process in self._processes.copy().values():
+            if not process.running:
+                process.expected_codes.add(process.wait())
+
     def wait_for_exit(self, node: int, *, timeout: float = WAIT_SECONDS) -> int:
         """Waits for an exit that the test expects, and returns its code. Raises `Timeout`."""
         process = self._process(node)

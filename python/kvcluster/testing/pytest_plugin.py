@@ -22,7 +22,7 @@ import random
 import re
 import sys
 from collections.abc import Callable, Generator, Iterator
-from contextlib import ExitStack, nullcontext, suppress
+from contextlib import ExitStack
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -74,7 +74,6 @@ class _Resources:
         self.seed: int = random.randrange(2**31) if requested_seed is None else requested_seed
         self.history: History | None = None
         self.artifacts: Path | None = None
-        self.has_failed = False
         self._clusters: list[LocalCluster] = []
         self._stack = ExitStack()
 
@@ -109,11 +108,7 @@ class _Resources:
             on_failure.pop_all()
 
     def close(self) -> None:
-        from kvcluster.errors import NodeFailed
-
-        # The report of a failed test already shows the nodes that have failed.
-        with suppress(NodeFailed) if self.has_failed else nullcontext():
-            self._stack.close()
+        self._stack.close()
 
 
 _RESOURCES = pytest.StashKey[_Resources]()
@@ -150,8 +145,7 @@ def _kv_resources(
             except NotLinearizable as error:
                 resources.save_artifacts()
                 pytest.fail(f"the history is not linearizable\n{error}", pytrace=False)
-        if not resources.has_failed:
-            resources.check_nodes()
+        resources.check_nodes()
         if item.config.getoption("--kv-keep"):
             resources.save_artifacts()
     finally:
@@ -201,13 +195,15 @@ def pytest_runtest_call() -> Generator[None, None, None]:
 def pytest_runtest_makereport(
     item: pytest.Item, call: pytest.CallInfo[None]
 ) -> Generator[None, pytest.TestReport, pytest.TestReport]:
-    if call.excinfo:
+    if call.excinfo and not call.excinfo.errisinstance(pytest.skip.Exception):
         for cluster in _open_clusters():
             cluster.attach_timeline(call.excinfo.value)
     report = yield
+    if report.failed:  # This report shows the failed nodes, so they must not fail later tests.
+        for cluster in _open_clusters():
+            cluster.dismiss_failures()
     resources = item.stash.get(_RESOURCES, None)
     if resources is not None and report.failed:
-        resources.has_failed = True
         # Teardown has already saved the artifacts and removed the clusters' files.
         folder = resources.artifacts if report.when == "teardown" else resources.save_artifacts()
         if folder is not None:

@@ -1,8 +1,10 @@
 """Tests the shell's fault injection and membership commands on a local cluster."""
 
 import os
+import signal
 from pathlib import Path
 
+from kvcluster.testing import wait_until
 from tests.py.support.clusters import StartCluster
 from tests.py.support.shell_driver import ShellDriver
 
@@ -85,3 +87,9 @@ def test_nodes_are_isolated_from_terminal_signals(managed: ShellDriver) -> None:
     sessions = {os.getsid(cluster.pid(node)) for node in cluster.ids}
     assert len(sessions) == 3
     assert os.getsid(0) not in sessions
+
+
+def test_node_that_was_killed_from_outside_can_be_removed(managed: ShellDriver) -> None:
+    os.kill(managed.cluster.pid(2), signal.SIGKILL)
+    wait_until(lambda: 2 not in managed.cluster.running, "the exit")
+    assert "node 2 has left the cluster" in managed.run("remove 2")

@@ -1,5 +1,7 @@
 """The lab's access control and actions, on real nodes."""
 
+import os
+import signal
 from collections.abc import Callable, Iterator
 from typing import Any
 
@@ -10,6 +12,7 @@ from kvcluster import LocalCluster
 from kvcluster.learn.lab.app import create_app
 from kvcluster.learn.lab.controller import Controller
 from kvcluster.learn.lab.view import LOG_COLUMNS
+from kvcluster.testing import wait_until
 from tests.py.support.clusters import PatientCluster
 
 TOKEN = "test-token"
@@ -201,3 +204,10 @@ def test_the_load_is_measured(lab: Lab) -> None:
     # The statuses are polled, so they can lag behind the writes.
     lab.wait(lambda state: max(node["commit"] for node in state["nodes"]) > 50, "fifty entries")
     lab.wait_for_equal_checksums()
+
+
+def test_node_that_was_killed_from_outside_can_be_removed(lab: Lab) -> None:
+    os.kill(lab.cluster.pid(2), signal.SIGKILL)
+    wait_until(lambda: 2 not in lab.cluster.running, "the exit")
+    assert lab.perform("remove", node=2) == "node 2 left the cluster"
+    lab.wait_for_equal_checksums(2)

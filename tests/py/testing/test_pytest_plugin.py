@@ -97,14 +97,29 @@ def shared():
 def test_shared_crash(shared):
     crash(shared)
 
+def test_without_the_shared_cluster():
+    pass
+
+def test_shared_crash_and_own_failure(shared):
+    shared.recover()
+    crash(shared)
+    raise KeyError
+
 def test_shared_recovery(shared):
     shared.recover()
+
+def test_skip(shared):
+    pytest.skip("only this reason")
+
+def test_shared_crash_before_teardown(shared):
+    crash(shared)
 """
 
 
 def test_crash_fails_its_test_once(pytester: pytest.Pytester) -> None:
     result = run(pytester, CRASHING_TESTS, "-rA", "--kv-artifacts", "kept")
-    result.assert_outcomes(passed=3, failed=3, errors=1)
+    result.assert_outcomes(passed=4, failed=5, errors=1, skipped=1)
+    assert "only this reason\nThe timeline" not in result.stdout.str()
     for line in (
         "FAILED *::test_crash *",
         "FAILED *::test_crash_and_own_failure*",

@@ -34,6 +34,7 @@ class ManagedCluster(Protocol):
     def remove_node(self, node: int) -> None: ...
     def partition(self, *groups: Sequence[int]) -> None: ...
     def heal_links(self) -> None: ...
+    def dismiss_failures(self) -> None: ...
 
 
 @dataclass(frozen=True, slots=True)
@@ -88,6 +89,7 @@ class Context:
             raise ValueError(
                 "this builtin needs a temporary cluster. Run kvcluster repl --cluster 3"
             )
+        self.cluster.dismiss_failures()  # `status` shows a failed node as down.
         return self.cluster
 
     def describe_failure(self, address: Address, error: KvError) -> str:

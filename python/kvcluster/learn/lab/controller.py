@@ -103,6 +103,7 @@ class Controller:
         }
         if action not in actions:
             raise ValueError(f"unknown action: {action}")
+        self._cluster.dismiss_failures()  # The page shows a failed node as down.
         return await actions[action](**arguments)
 
     async def _kill(self, node: int | str) -> str:

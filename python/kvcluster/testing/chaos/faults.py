@@ -111,8 +111,7 @@ class Injector:
             self._cluster.assert_no_node_failed()
         except NodeFailed as error:
             self.anomalies.append(str(error))
-        for node in set(self._cluster.ids) - set(self._cluster.running):
-            self._cluster.wait_for_exit(node)
+        self._cluster.dismiss_failures()
 
     def heal_all(self) -> None:
         """Heals every fault, restarts stopped nodes and completes membership changes."""
