@@ -4,7 +4,9 @@ from collections.abc import Mapping
 from contextlib import suppress
 from typing import Any
 
-from kvcluster import LocalCluster
+from kvcluster import LocalCluster, NodeFailed
+from kvcluster.testing.guard import Guard
+from kvcluster.testing.namespaces import NamespaceNetwork
 from tests.campaigns.harness.resp import Connection
 from tests.py.support.clusters import StartCluster
 
@@ -12,6 +14,18 @@ from tests.py.support.clusters import StartCluster
 LONG_ABSENCE_MS = 2600
 # With these options, every command waits until the outage ends.
 ENDLESS: Mapping[str, int] = {"leader-wait-ms": 3_600_000, "request-timeout-ms": 3_600_000}
+
+
+def namespaces_available() -> bool:
+    """Tries to create a namespace, because even root may lack the capability."""
+    guard = Guard()
+    try:
+        NamespaceNetwork([1], guard).close()
+    except NodeFailed:
+        return False
+    finally:
+        guard.close()
+    return True
 
 
 def start_steady(start_cluster: StartCluster, **options: Any) -> LocalCluster:

@@ -10,18 +10,7 @@ from kvcluster import LocalCluster, NodeFailed
 from kvcluster.testing.guard import Guard
 from kvcluster.testing.namespaces import NamespaceNetwork
 from tests.py.support.clusters import PatientCluster
-
-
-def namespaces_available() -> bool:
-    """Tries to create a namespace, because even root may lack the capability."""
-    guard = Guard()
-    try:
-        NamespaceNetwork([1], guard).close()
-    except NodeFailed:
-        return False
-    finally:
-        guard.close()
-    return True
+from tests.py.support.outages import namespaces_available
 
 
 def list_bridges() -> str:
