@@ -14,11 +14,9 @@ from dataclasses import asdict, dataclass
 from functools import partial
 from pathlib import Path
 
-import yaml
-
 from kvcluster.errors import Timeout
 from kvcluster.testing.waiting import wait_until
-from tests.campaigns.harness import ROOT, HarnessError
+from tests.campaigns.harness import HarnessError
 from tests.campaigns.harness.jobs import ledger
 from tests.campaigns.harness.jobs.balancer import Balancer
 from tests.campaigns.harness.jobs.stores import (
@@ -27,6 +25,7 @@ from tests.campaigns.harness.jobs.stores import (
     RedisStore,
     SingleRedisStore,
     Store,
+    chart_flags,
     wait_for,
 )
 from tests.campaigns.harness.processes import in_background
@@ -97,8 +96,7 @@ def _start_store(stack: ExitStack, setup: str) -> Store:
         return SingleRedisStore(stack, Path.cwd())
     if setup.startswith("sentinel"):
         return RedisStore(stack, Path.cwd(), down_after_s=int(setup.partition("-")[2]))
-    settings = yaml.safe_load((ROOT / "deploy/helm/kvcluster/values.yaml").read_text())["settings"]
-    return ClusterStore(stack, Path.cwd(), [f"--{flag}={each}" for flag, each in settings.items()])
+    return ClusterStore(stack, Path.cwd(), chart_flags())
 
 
 class _Trial:

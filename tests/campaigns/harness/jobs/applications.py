@@ -5,8 +5,8 @@ from __future__ import annotations
 import itertools
 import threading
 import time
-from collections.abc import Callable, Iterable, Iterator, Sequence
-from contextlib import ExitStack, closing, contextmanager
+from collections.abc import Callable, Iterable, Sequence
+from contextlib import AbstractContextManager, ExitStack, closing
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
@@ -54,6 +54,12 @@ class _Application:
             due = time.monotonic() + 1 / jobs_per_second
             self._enqueue(stop.is_set)
 
+    def refill(self, waiting: int, stop: threading.Event) -> None:
+        """Keeps up to `waiting` jobs in the queue until `stop` is set."""
+        while not stop.wait(POLL_SECONDS):
+            for _ in range(waiting - len(self.tally().never_ran)):
+                self._enqueue(stop.is_set)
+
     def probe(self) -> None:
         """Enqueues one job and waits until it has run."""
         job = self._enqueue()
@@ -95,21 +101,26 @@ class Applications:
         for name in names:
             argv = *python(), "-m", libraries.__name__, name, *(worker_hosts or hosts)
             worker = stack.enter_context(closing(process_in(Path.cwd() / name, *argv)))
-            self._all[name] = _Application(libraries.LIBRARIES[name](hosts), worker)
+            self._all[name] = _Application(libraries.connect(name, hosts), worker)
         self._live = [each for name, each in self._all.items() if name != libraries.BACKLOG]
 
     def tallies(self) -> dict[str, Tally]:
         return {name: each.tally() for name, each in self._all.items()}
 
-    @contextmanager
-    def producing(self, jobs_per_second: float) -> Iterator[None]:
+    def producing(self, jobs_per_second: float) -> AbstractContextManager[object]:
         """Starts the workers, and enqueues jobs in the background until the block ends."""
+        return self._start(lambda each, stop: each.produce(jobs_per_second, stop))
+
+    def keeping_busy(self, waiting: int) -> AbstractContextManager[object]:
+        """Like `producing`, but refills each queue to `waiting` jobs."""
+        return self._start(lambda each, stop: each.refill(waiting, stop))
+
+    def _start(
+        self, producer: Callable[[_Application, threading.Event], None]
+    ) -> AbstractContextManager[object]:
         for application in self._live:
             application.probe()
-        with in_background(
-            *(partial(each.produce, jobs_per_second) for each in self._all.values())
-        ):
-            yield
+        return in_background(*(partial(producer, each) for each in self._all.values()))
 
     def drain(self, idle_timeout_s: float) -> dict[str, Tally]:
         """Waits until all jobs have run or the idle timeout expires. Returns the tallies."""

@@ -2,16 +2,25 @@
 
 from __future__ import annotations
 
+import os
+import threading
+import time
 from collections import Counter
 from collections.abc import Mapping, Set
 from dataclasses import dataclass
 from pathlib import Path
 
 FILE = "ran.txt"
+# The environment variable with the duration of a job. A worker's threads take turns, so that the
+# duration limits the rate of every library alike.
+JOB_SECONDS = "JOB_SECONDS"
+_working = threading.Lock()
 
 
 def record(job: int) -> None:
     """The job function. Appends the job number to a file in the worker's directory."""
+    with _working:
+        time.sleep(float(os.environ.get(JOB_SECONDS, "0")))
     with Path(FILE).open("a") as file:
         file.write(f"{job}\n")
 

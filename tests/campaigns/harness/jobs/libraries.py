@@ -279,6 +279,13 @@ LIBRARIES: dict[str, Callable[[Sequence[str]], Library]] = {
     "BullMQ": BullMq,
     BACKLOG: Backlog,
 }
+# One worker is rarely in the middle of BLMOVE when a fault begins. Each copy has its own queue.
+RQ_COPIES = {f"{RQ_ONE_QUEUE}-{n}": partial(Rq, queues=[f"only-{n}"]) for n in range(1, 9)}
+
+
+def connect(name: str, hosts: Sequence[str]) -> Library:
+    return (LIBRARIES.get(name) or RQ_COPIES[name])(hosts)
+
 
 if __name__ == "__main__":
-    LIBRARIES[sys.argv[1]](sys.argv[2:]).work()
+    connect(sys.argv[1], sys.argv[2:]).work()

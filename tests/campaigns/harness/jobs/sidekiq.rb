@@ -12,7 +12,10 @@ Sidekiq.configure_server { |config| config.redis = options }
 class Record
   include Sidekiq::Worker
 
+  WORKING = Mutex.new
+
   def perform(job)
+    WORKING.synchronize { sleep ENV.fetch("JOB_SECONDS", "0").to_f }
     File.write("ran.txt", "#{job}\n", mode: "a")
   end
 end

@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import Any, TypeVar
 
 import redis
+import yaml
 from redis.backoff import NoBackoff
 from redis.retry import Retry
 
@@ -19,7 +20,7 @@ from kvcluster.native.binaries import find_binary
 from kvcluster.testing.guard import Guard
 from kvcluster.testing.namespaces import NamespaceNetwork
 from kvcluster.testing.waiting import wait_until
-from tests.campaigns.harness import HarnessError
+from tests.campaigns.harness import ROOT, HarnessError
 from tests.campaigns.harness.commands import run
 from tests.campaigns.harness.processes import Process
 from tests.campaigns.harness.servers import redis_command
@@ -39,6 +40,16 @@ _DROP_ALL_PACKETS = """table ip dead {
     chain in { type filter hook input priority 0; policy drop; }
     chain out { type filter hook output priority 0; policy drop; }
 }"""
+# The bridge forwards only the packets between nodes. Unlike a blackhole route, it gives the sender
+# no error. The kernel ends the loss, so that a busy machine does not prolong it.
+_LOSE_PACKETS = """table bridge loss
+delete table bridge loss
+table bridge loss {{
+    set away {{ type ipv4_addr; flags timeout; elements = {{ {host} timeout {ms}ms }}; }}
+    chain between_nodes {{
+        type filter hook forward priority 0; ip saddr @away drop; ip daddr @away drop;
+    }}
+}}"""
 
 T = TypeVar("T")
 
@@ -52,6 +63,12 @@ def process_in(folder: Path, *command: object) -> Process:
     """Returns a process that runs and logs in the new directory `folder`, once it is started."""
     folder.mkdir(parents=True)
     return Process(*command, cwd=folder, log=folder / "log.txt")
+
+
+def chart_flags() -> list[str]:
+    """Returns the flags that the Helm chart gives to a node, such as its timeouts."""
+    settings = yaml.safe_load((ROOT / "deploy/helm/kvcluster/values.yaml").read_text())["settings"]
+    return [f"--{flag}={each}" for flag, each in settings.items()]
 
 
 class Store(ABC):
@@ -94,6 +111,14 @@ class Store(ABC):
         """Drops all packets between the node and its peers. Clients still reach every node."""
         for peer in _peers(node):
             self._network.cut([(node, peer), (peer, node)])
+
+    def lose_packets(self, node: int, seconds: float) -> None:
+        """Starts to drop the packets between the node and its peers, for `seconds`.
+
+        Requires: this process has a private network.
+        """
+        rules = _LOSE_PACKETS.format(host=self.hosts[node], ms=round(seconds * 1000))
+        run(NFT, "-f", "-", stdin=rules)
 
     def recover(self) -> None:
         """Heals the network and resumes or restarts every process that a fault has stopped."""
