@@ -94,6 +94,9 @@ namespace kvcluster {
   X(ListenersStay, "a node without a leader keeps its listeners")                             \
   X(HangUpDropsInput, "a failed write to a client drops its unparsed input")                  \
   X(NilWithoutTimeout, "a stopping node answers a blocked client with nil")                   \
+  X(ReplyBeforeApply, "a follower with tracking clients replies before it applies the write") \
+  X(ReplyBeforeInvalidation, "a read overtakes the invalidations of earlier writes")          \
+  X(UnsubscribeBeforeCatchUp, "UNSUBSCRIBE is confirmed before earlier messages")             \
   X(SubscribeBeforeCatchUp, "a follower confirms a subscription before it catches up")        \
   X(LoadingBeforeWrite, "a command fails with LOADING, and the next one is applied")          \
   X(LoadingAfterWrite, "a command fails with LOADING after an earlier one was applied")       \
@@ -109,6 +112,7 @@ namespace kvcluster {
   X(UnreadInputRuns, "input that lay unread in an outage runs after its client has hung up")  \
   X(StaleForwardAccepted, "the leader accepts a write from a member that was silent")         \
   X(AbsenceIgnored, "a node keeps its old connections after a long absence")                  \
+  X(CommittedReplyDropped, "a node that was away closes connections before it replies")       \
   X(OutageConfirmsPop, "a node confirms its pops after it has failed its clients")            \
   X(ConfirmationWithoutMajority, "a leader without a majority logs a timed confirmation")     \
   /* redelivery */                                                                            \

@@ -40,6 +40,8 @@ class Socket {
   [[nodiscard]] virtual wire::OutputBuffer& output() = 0;
   // Sends the output at the end of this event loop iteration.
   virtual void schedule_flush() = 0;
+  // Like schedule_flush(), but this output is sent before that of the other sockets.
+  virtual void schedule_early_flush() = 0;
   // Returns true if the client has closed, half-closed or reset the connection, even if input is
   // still unread. Makes a system call.
   [[nodiscard]] virtual bool has_hung_up() const = 0;
@@ -48,6 +50,8 @@ class Socket {
   [[nodiscard]] virtual Duration age() const { return {}; }
   // Discards further input, sends the output and then calls Clients::on_closed().
   virtual void close_after_flush() = 0;
+  // Returns true if some received input was discarded, or has not been consumed yet.
+  [[nodiscard]] virtual bool has_unused_input() const = 0;
 
   // Unless `flow` is kPaused, the unconsumed input is passed to Clients::on_input() again.
   virtual void set_flow(Flow flow) = 0;

@@ -120,14 +120,17 @@ void ClientConnection::on_end_of_input() {
 
 void ClientConnection::deliver() {
   if (closed_) return;
-  if (closing_) {  // discard further input
-    input_.consume(input_.view().size());
-    return read();
-  }
+  if (closing_) return discard_input();
   if (flow_ == Flow::kPaused) return;
   const std::size_t consumed = handler_->on_bytes(*this, input_.view());
   if (closed_) return;
   input_.consume(consumed);
+  read();
+}
+
+void ClientConnection::discard_input() {
+  has_discarded_ = has_unused_input();
+  input_.consume(input_.view().size());
   read();
 }
 
@@ -196,8 +199,7 @@ void ClientConnection::linger() {
   lingering_ = true;
   if (eof_received_ || output_.is_closed()) return fail("closed by the client");
   stream_.shutdown_send();
-  input_.consume(input_.view().size());
-  read();
+  discard_input();
 }
 
 bool ClientConnection::has_hung_up() const {

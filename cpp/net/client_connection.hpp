@@ -85,6 +85,7 @@ class ClientConnection final : public Flushable,
   }
   // Returns the whole output. A caller that appends to it must call output() to schedule a flush.
   [[nodiscard]] wire::OutputBuffer& output_buffer() { return output_; }
+  using Flushable::schedule_early_flush;
   // Returns the number of bytes not yet written to the socket.
   [[nodiscard]] std::size_t output_bytes() const { return output_.size(); }
   // Returns true if the client has closed, half-closed or reset the connection.
@@ -117,6 +118,8 @@ class ClientConnection final : public Flushable,
   // Stops delivering input, sends the remaining output and closes, for example after QUIT or a
   // protocol error. on_closed() is called even if the client stops reading.
   void close_after_flush();
+  // Returns true if some received input was discarded, or has not been consumed yet.
+  [[nodiscard]] bool has_unused_input() const { return has_discarded_ || !input_.view().empty(); }
   // Closes immediately, without invoking any callback.
   void close();
   [[nodiscard]] bool is_open() const { return !closed_; }
@@ -131,6 +134,7 @@ class ClientConnection final : public Flushable,
   void on_read(std::size_t size);
   void on_end_of_input();
   void deliver();
+  void discard_input();
   void flush_when_writable();
   void linger();
   void arm_idle_timer();
@@ -159,6 +163,7 @@ class ClientConnection final : public Flushable,
   bool closing_ = false;    // input is discarded; closes once all output is written
   bool lingering_ = false;  // all output is written; waiting for the client to close
   bool closed_ = false;
+  bool has_discarded_ = false;  // any input
 };
 
 }  // namespace kvcluster::net

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cstddef>
+#include <utility>
 
 namespace kvcluster::net {
 
@@ -15,6 +16,11 @@ void Flushable::schedule_flush() {
   flush_queue_->scheduled_.push_back(this);
 }
 
+void Flushable::schedule_early_flush() {
+  schedule_flush();
+  is_early_ = flush_queue_->has_early_ = true;
+}
+
 FlushQueue::~FlushQueue() {
   for (Flushable* const item : scheduled_) {
     if (item != nullptr) item->scheduled_ = false;
@@ -22,13 +28,17 @@ FlushQueue::~FlushQueue() {
 }
 
 void FlushQueue::flush() {
+  if (std::exchange(has_early_, false)) {
+    std::ranges::stable_partition(
+        scheduled_, [](const Flushable* item) { return item != nullptr && item->is_early_; });
+  }
   // Iterate by index, because a failed flush may schedule or destroy other objects.
   for (std::size_t i = 0; i < scheduled_.size(); ++i) {
     if (i > 0 && i % kFlushesPerReport == 0 && on_progress) on_progress();
     Flushable* const item = scheduled_[i];
     if (item == nullptr) continue;
     scheduled_[i] = nullptr;
-    item->scheduled_ = false;
+    item->scheduled_ = item->is_early_ = false;
     item->flush();
   }
   scheduled_.clear();

@@ -32,6 +32,8 @@ class Flushable {
   explicit Flushable(FlushQueue& flush_queue) : flush_queue_(&flush_queue) {}
   // Schedules flush() for the end of this iteration. Cheap and idempotent.
   void schedule_flush();
+  // Like schedule_flush(), but this object is flushed before those that did not call this method.
+  void schedule_early_flush();
   [[nodiscard]] FlushQueue& flush_queue() const { return *flush_queue_; }
 
  private:
@@ -40,6 +42,7 @@ class Flushable {
 
   FlushQueue* flush_queue_;
   bool scheduled_ = false;
+  bool is_early_ = false;
 };
 
 // Must outlive every open connection that uses it.
@@ -52,7 +55,7 @@ class FlushQueue {
   FlushQueue(const FlushQueue&) = delete;
   FlushQueue& operator=(const FlushQueue&) = delete;
 
-  // Flushes the scheduled objects in the order in which they were scheduled.
+  // Flushes the scheduled objects in the order in which they were scheduled, the early ones first.
   void flush();
   [[nodiscard]] bool empty() const { return scheduled_.empty(); }
 
@@ -67,6 +70,7 @@ class FlushQueue {
  private:
   friend class Flushable;
   std::vector<Flushable*> scheduled_;  // an entry is null if its object was destroyed
+  bool has_early_ = false;
 };
 
 }  // namespace kvcluster::net

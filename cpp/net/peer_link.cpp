@@ -8,6 +8,7 @@
 #include <asio/error.hpp>
 #include <asio/ip/tcp.hpp>
 #include <asio/steady_timer.hpp>
+#include <deque>
 #include <optional>
 #include <utility>
 #include <variant>
@@ -33,6 +34,14 @@ constexpr auto kMinStableUptime = std::chrono::seconds(1);
 // A batch that reaches this size is queued as its own frame, to avoid copying a large buffer as it
 // grows.
 constexpr std::size_t kFullBatchBytes = 8U << 20U;
+// Random loss often takes one retransmission. After the second, Linux waits for at least 800 ms.
+constexpr int kMaxUnanswered = 2;
+// A switch discards the part of a frame that has arrived. With repeated losses, a larger frame
+// might never arrive, so it keeps its connection. An ordinary AppendEntries or snapshot chunk is
+// smaller.
+constexpr std::size_t kMaxRestartedBytes = 2U << 20U;
+// Half of Linux's shortest retransmission timeout.
+constexpr auto kCheckInterval = std::chrono::milliseconds(100);
 
 }  // namespace
 
@@ -46,6 +55,7 @@ struct PeerLink::Impl final : Flushable, std::enable_shared_from_this<PeerLink::
         options(std::move(link_options)),
         handler(&link_handler),
         stream(io),
+        spare(io),
         resolver(io, options.address),
         timer(io),
         queue(options.max_queue_bytes),
@@ -55,6 +65,10 @@ struct PeerLink::Impl final : Flushable, std::enable_shared_from_this<PeerLink::
   [[nodiscard]] bool is_current(std::uint64_t attempt_id) const {
     return state != State::kStopped && attempt_id == attempt;
   }
+
+  // The handshake of a switch is in progress.
+  [[nodiscard]] bool is_switching() const { return state == State::kDialing && spare.is_open(); }
+  [[nodiscard]] bool is_up() const { return state == State::kUp || is_switching(); }
 
   void dial();
   void dial_after(Duration delay);
@@ -66,6 +80,11 @@ struct PeerLink::Impl final : Flushable, std::enable_shared_from_this<PeerLink::
   void read();
   void process_greeting(std::size_t size);
   void on_accepted(const replica::Hello& peer_hello);
+  void check_after(Duration delay);
+  [[nodiscard]] bool should_switch();
+  void dial_beside();
+  void switch_to_spare();
+  void close_spare();
   void on_lost(const std::string& reason);
   void on_refused(const Error& reason);
   void close();
@@ -84,10 +103,15 @@ struct PeerLink::Impl final : Flushable, std::enable_shared_from_this<PeerLink::
   PeerLinkOptions options;
   PeerLinkHandler* handler;
   Stream stream;
+  // The connection that is being dialed beside `stream`. During the handshake of a switch, it is
+  // the old connection, whose end the peer would take for the exit of this process.
+  tcp::socket spare;
   BackgroundResolver resolver;
   asio::steady_timer timer;
   wire::PeerFrameBuilder builder;
   FrameQueue queue;
+  // The start and end of the large frames that may not have arrived, as values of bytes_sent.
+  std::deque<std::pair<std::uint64_t, std::uint64_t>> large_frames;
   bool write_pending = false;
   PeerLinkCounters counters;
   State state = State::kWaiting;
@@ -98,7 +122,9 @@ struct PeerLink::Impl final : Flushable, std::enable_shared_from_this<PeerLink::
   // The resolved address of the last successful connection.
   std::optional<tcp::resolver::results_type> last_address;
   Backoff backoff;
+  Clock::time_point dialed_at;
   Clock::time_point up_since;
+  std::uint64_t peer_run_id = 0;  // of the process that accepted the link
   std::string last_error = "not dialed yet";
   NodeId self;  // the ID sent in the last Hello
   std::array<char, wire::kMaxGreetingBytes> input{};
@@ -108,6 +134,7 @@ struct PeerLink::Impl final : Flushable, std::enable_shared_from_this<PeerLink::
 void PeerLink::Impl::dial() {
   ++attempt;
   ++counters.dials;
+  dialed_at = Clock::now();
   plain = std::exchange(plain_next, false);
   state = State::kDialing;
   input_size = 0;
@@ -182,7 +209,7 @@ void PeerLink::Impl::authenticate() {
                    [self = shared_from_this(), attempt_id = attempt](const Status& status) {
                      if (!self->is_current(attempt_id)) return;
                      if (status) return self->send_hello();
-                     if (status.error().code != ErrorCode::kWrongIdentity) {
+                     if (status.error().code != ErrorCode::kWrongIdentity || self->is_switching()) {
                        return self->on_lost(status.error().context);
                      }
                      if (!self->options.allow_plaintext) return self->on_refused(status.error());
@@ -241,7 +268,11 @@ void PeerLink::Impl::process_greeting(std::size_t size) {
 }
 
 void PeerLink::Impl::on_accepted(const replica::Hello& peer_hello) {
-  timer.cancel();
+  const bool has_switched = is_switching();
+  if (has_switched && peer_hello.run_id != peer_run_id) return on_lost("the peer has restarted");
+  peer_run_id = peer_hello.run_id;
+  close_spare();
+  check_after(kCheckInterval);
   state = State::kUp;
   up_since = Clock::now();
   last_error.clear();
@@ -254,21 +285,77 @@ void PeerLink::Impl::on_accepted(const replica::Hello& peer_hello) {
   }
   input_size = 0;
   read();
+  if (has_switched) return schedule_flush();
   handler->on_link_up(*owner, peer_hello);
 }
 
+void PeerLink::Impl::check_after(Duration delay) {
+  timer.expires_after(delay);
+  timer.async_wait([self = shared_from_this(), attempt_id = attempt](const std::error_code& error) {
+    if (!error && self->is_current(attempt_id)) self->dial_beside();
+  });
+}
+
+bool PeerLink::Impl::should_switch() {
+  if (!large_frames.empty()) {
+    const std::uint64_t unacknowledged = unacknowledged_bytes(stream.socket());
+    const std::uint64_t arrived =
+        counters.bytes_sent - std::min(counters.bytes_sent, unacknowledged);
+    std::erase_if(large_frames, [&](const auto& frame) { return frame.second <= arrived; });
+    if (!large_frames.empty() && large_frames.front().first < arrived) return false;
+  }
+  return last_address && retransmissions(stream.socket()).unanswered >= kMaxUnanswered;
+}
+
+// Each attempt sends one SYN, because the kernel would wait for a second before it sent another.
+// The attempts end with the old connection, which the kernel closes after ten seconds.
+void PeerLink::Impl::dial_beside() {
+  close_spare();
+  if (!should_switch()) return check_after(kCheckInterval);
+  check_after(2 * (kCheckInterval + retransmissions(stream.socket()).round_trip));
+  const auto on_done = [self = shared_from_this(), attempt_id = attempt,
+                        dial = ++counters.dials](const std::error_code& error) {
+    if (error || !self->is_current(attempt_id) || dial != self->counters.dials) return;
+    if (self->spare.is_open() && self->should_switch()) return self->switch_to_spare();
+    self->close_spare();
+  };
+  spare.async_connect(*last_address->begin(), on_done);
+}
+
+void PeerLink::Impl::switch_to_spare() {
+  std::error_code ignored;
+  stream.socket().cancel(ignored);
+  tcp::socket old = std::move(stream.socket());
+  tcp::socket connected = std::move(spare);
+  close();
+  stream.socket() = std::move(connected);
+  spare = std::move(old);
+  spare.set_option(tcp::socket::linger(true, 0), ignored);  // its data must not arrive later
+  state = State::kDialing;
+  on_connected({});
+  if (is_switching()) handler->on_link_replaced(*owner);
+}
+
+void PeerLink::Impl::close_spare() {
+  std::error_code ignored;
+  spare.close(ignored);
+}
+
 void PeerLink::Impl::on_lost(const std::string& reason) {
-  const bool was_up = state == State::kUp;
+  const bool was_up = is_up();
   if (was_up && Clock::now() - up_since >= kMinStableUptime) backoff.reset();
   close();
   last_error = reason;
-  dial_after(backoff.next());
+  // An attempt that has timed out has waited already.
+  const auto waited = std::chrono::duration_cast<Duration>(Clock::now() - dialed_at);
+  dial_after(std::max(backoff.next() - (was_up ? Duration{} : waited), Duration{}));
   // A join link also reports failed attempts, so that the user can diagnose a wrong address.
   if (was_up || options.peer == kNoNode) return handler->on_link_lost(*owner, reason);
   handler->on_dial_failed(*owner);
 }
 
 void PeerLink::Impl::on_refused(const Error& reason) {
+  if (is_switching()) return on_lost("refused: " + reason.context);
   close();
   last_error = "refused: " + reason.context;
   dial_after(options.backoff_max);
@@ -280,10 +367,12 @@ void PeerLink::Impl::close() {
   timer.cancel();
   resolver.cancel();
   stream.close();
+  close_spare();
   write_pending = false;
   counters.messages_dropped += builder.messages() + queue.messages();
   builder.clear();
   queue.clear();
+  large_frames.clear();
 }
 
 void PeerLink::Impl::stop() {
@@ -301,7 +390,7 @@ void PeerLink::Impl::arm_timeout(Duration timeout, const char* reason) {
 }
 
 bool PeerLink::Impl::send(const replica::PeerMessage& message) {
-  const bool accepted = state == State::kUp && add(message);
+  const bool accepted = is_up() && add(message);
   if (accepted) {
     schedule_flush();
   } else {
@@ -329,6 +418,9 @@ bool PeerLink::Impl::add(const replica::PeerMessage& message) {
 void PeerLink::Impl::queue_batch() {
   if (builder.empty()) return;
   const std::size_t messages = builder.messages();
+  const std::uint64_t begin = counters.bytes_sent + queue.bytes();
+  if (builder.bytes() > kMaxRestartedBytes)
+    large_frames.emplace_back(begin, begin + builder.bytes());
   const bool pushed = queue.push(builder.finish(), messages);
   KV_CHECK(pushed, "accepted batch does not fit in the queue");
 }
@@ -382,7 +474,7 @@ PeerLink::~PeerLink() { impl_->stop(); }
 bool PeerLink::send(const replica::PeerMessage& message) { return impl_->send(message); }
 
 void PeerLink::send_now(const replica::PeerMessage& message) {
-  if (!impl_->send(message)) return;
+  if (!impl_->send(message) || impl_->is_switching()) return;
   impl_->queue_batch();
   // The flush() that send() scheduled handles any remaining bytes or error.
   static_cast<void>(impl_->write_some());
@@ -398,7 +490,7 @@ void PeerLink::redial() {
   impl_->dial_after(Duration::zero());
 }
 
-bool PeerLink::is_up() const { return impl_->state == Impl::State::kUp; }
+bool PeerLink::is_up() const { return impl_->is_up(); }
 NodeId PeerLink::peer() const { return impl_->options.peer; }
 const Endpoint& PeerLink::address() const { return impl_->options.address; }
 std::size_t PeerLink::queued_bytes() const { return impl_->queue.bytes() + impl_->builder.bytes(); }

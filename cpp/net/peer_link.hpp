@@ -5,6 +5,12 @@
 // send() drops the message, counts it and returns false, so memory stays bounded. Messages queued
 // for one connection are never sent on the next.
 //
+// TCP doubles its wait after each retransmission, so a connection can stay silent for long after a
+// packet loss has ended. While retransmissions stay unanswered, the link therefore dials beside its
+// connection. It switches if the old connection is still unanswered when the new one connects. A
+// slow link delays the new connection as much as the old one, and causes no switch. Neither
+// does a loss in the middle of a large frame.
+//
 // Thread-safety: use only on the io_context thread.
 #pragma once
 
@@ -37,6 +43,9 @@ class PeerLinkHandler {
   // Called when an established link closes or a join link fails to connect. The link redials
   // automatically.
   virtual void on_link_lost(PeerLink& link, const std::string& reason) = 0;
+  // Called when the link switches to a new connection. The messages that were sent until now may be
+  // lost. Later ones wait for the handshake, and on_link_lost() follows if that fails.
+  virtual void on_link_replaced(PeerLink& /*link*/) {}
   // An attempt to connect has ended without an answer. The link dials again.
   virtual void on_dial_failed(PeerLink& /*link*/) {}
   // Called when the peer rejects this node. The link redials after the maximum backoff. kNotFound
@@ -87,7 +96,7 @@ class PeerLink {
   PeerLink& operator=(const PeerLink&) = delete;
 
   // Adds the message to the batch that is sent as one frame at the end of the event loop iteration.
-  // Returns false if the message was dropped. Otherwise, only a disconnect can lose it.
+  // Returns false if the message was dropped. Otherwise, only a disconnect or a switch loses it.
   bool send(const replica::PeerMessage& message);
   // Like send(), but immediately writes as much of the batch as the socket accepts. Never calls the
   // handler. A write error is reported at the end of the iteration.

@@ -112,6 +112,14 @@ int descriptor_of(const tcp::socket& socket) {
   return const_cast<tcp::socket&>(socket).native_handle();
 }
 
+// All fields are zero for a Unix socket.
+::tcp_info info_of(const tcp::socket& socket) {
+  ::tcp_info info{};
+  ::socklen_t size = sizeof(info);
+  if (::getsockopt(descriptor_of(socket), IPPROTO_TCP, TCP_INFO, &info, &size) != 0) return {};
+  return info;
+}
+
 std::string endpoint_text(const tcp::endpoint& endpoint) {
   asio::ip::address address = endpoint.address();
   // A listener on "::" may also accept IPv4 clients.
@@ -130,10 +138,15 @@ std::size_t unacknowledged_bytes(const tcp::socket& socket) {
 
 Duration time_since_sending(const tcp::socket& socket) {
   constexpr std::uint32_t kMaxTickMs = 10;  // the resolution of the kernel's value
-  ::tcp_info info{};
-  ::socklen_t size = sizeof(info);
-  if (::getsockopt(descriptor_of(socket), IPPROTO_TCP, TCP_INFO, &info, &size) != 0) return {};
+  const ::tcp_info info = info_of(socket);
   return std::chrono::milliseconds(std::max(info.tcpi_last_data_sent, kMaxTickMs) - kMaxTickMs);
+}
+
+// The kernel sends probes instead if it could not send the data at all, as without a route.
+Retransmissions retransmissions(const tcp::socket& socket) {
+  const ::tcp_info info = info_of(socket);
+  return {std::max(info.tcpi_retransmits, info.tcpi_probes),
+          std::chrono::microseconds(info.tcpi_rtt)};
 }
 
 bool has_hung_up(const tcp::socket& socket) {

@@ -36,6 +36,12 @@ void set_close_on_exec(int descriptor);
 [[nodiscard]] Duration time_since_sending(const asio::ip::tcp::socket& socket);
 // Returns the number of written bytes that the remote end has not acknowledged.
 [[nodiscard]] std::size_t unacknowledged_bytes(const asio::ip::tcp::socket& socket);
+struct Retransmissions {
+  int unanswered = 0;  // in a row. The kernel doubles its wait after each.
+  Duration round_trip{};
+};
+// A remote process that is busy or paused does not count, because its kernel still answers.
+[[nodiscard]] Retransmissions retransmissions(const asio::ip::tcp::socket& socket);
 // Returns true if the remote end has closed, half-closed or reset the connection.
 [[nodiscard]] bool has_hung_up(const asio::ip::tcp::socket& socket);
 

@@ -81,10 +81,11 @@ class Clients {
   // Returns the requests received since the last event loop iteration.
   [[nodiscard]] virtual replica::RequestBatch& batch() = 0;
   virtual void complete(replica::Completion&& completion) = 0;
-  // See replica::Options for these three.
+  // See replica::Options for these four.
   [[nodiscard]] virtual bool wants_reply(std::uint64_t request, bool is_optional) const = 0;
   [[nodiscard]] virtual bool has_unread_replies(std::uint64_t connection) const = 0;
   [[nodiscard]] virtual replica::ClientWait client_wait(std::uint64_t connection) const = 0;
+  [[nodiscard]] virtual bool has_tracking_clients() const = 0;
 
   // Notifies watchers that entries were applied.
   virtual void on_entries_applied() = 0;

@@ -37,6 +37,7 @@ replica::Options connect_options(replica::Options options, storage::Store& store
     return clients.has_unread_replies(id);
   };
   options.client_wait = [&clients](std::uint64_t id) { return clients.client_wait(id); };
+  options.has_tracking_clients = [&clients] { return clients.has_tracking_clients(); };
   options.wants_reply = [&clients](std::uint64_t id, bool is_optional) {
     return clients.wants_reply(id, is_optional);
   };

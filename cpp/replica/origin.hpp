@@ -16,6 +16,7 @@ struct Origin {
   std::uint64_t sequence = 0;               // order of arrival at this node
   Instant retry_deadline = Instant::max();  // the request is not retried after this time
   bool is_sequenced = false;                // a write whose completion the Sequencer needs
+  bool awaits_commit = false;               // the write came as an AwaitedForward
   Duration execution_time{};                // so far
   Instant arrived_at{};                     // at this node's replica
   Instant sent_at{};                        // when the write was last forwarded or appended

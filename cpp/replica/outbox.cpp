@@ -35,12 +35,14 @@ void Outbox::send_all(std::vector<raft::Message>& messages) {
 
 void Outbox::complete(const Origin& local, Outcome outcome, Index index, kv::Reply&& reply,
                       std::size_t reply_bytes) {
-  out_.completions.emplace_back(local.id, outcome, index, std::move(reply), local.execution_time);
+  out_.completions.emplace_back(local.id, outcome, index, std::move(reply), local.execution_time,
+                                state_.applied());
   reply_bytes_ += reply_bytes;
   if (local.is_sequenced) sequencer_.on_completed(local, outcome, index, reply_bytes);
 }
 
 void Outbox::reply(const Origin& origin, kv::Reply result, Index index) {
+  if (origin.awaits_commit) awaiting_commit_.insert(origin.node);
   if (!origin.is_local() && kv::is_omitted(result)) return;  // like a large reply, see below
   const std::size_t bytes = memory_of(result);
   if (origin.is_local()) {

@@ -4,6 +4,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <set>
 #include <string>
 #include <utility>
 #include <vector>
@@ -48,6 +49,10 @@ class Outbox {
   // Returns the memory used by this iteration's replies to local clients.
   [[nodiscard]] std::size_t reply_bytes() const { return reply_bytes_; }
   [[nodiscard]] Output take();
+  // Returns the followers that cannot pass on a reply until they learn the commit index.
+  [[nodiscard]] std::set<NodeId> take_awaiting_commit() {
+    return std::exchange(awaiting_commit_, {});
+  }
 
  private:
   void send_all(std::vector<raft::Message>& messages);
@@ -58,6 +63,7 @@ class Outbox {
   const kv::StateMachine& state_;
   Output out_;
   std::size_t reply_bytes_ = 0;
+  std::set<NodeId> awaiting_commit_;
   std::vector<std::pair<std::uint64_t, std::vector<raft::Message>>> held_;  // by batch sequence
 };
 

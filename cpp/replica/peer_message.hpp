@@ -66,6 +66,10 @@ struct ConnectionForward : Forward {
   friend bool operator==(const ConnectionForward&, const ConnectionForward&) = default;
 };
 
+// Replaces ConnectionForward from feature level 5 if the sender applies the write before it replies
+// (writes/held_replies.hpp). The leader then announces the commit without delay.
+struct AwaitedForward : ConnectionForward {};
+
 // These values are part of the wire format. Never change or reuse them.
 enum class ForwardOutcome : std::uint8_t {
   kReplied = 0,    // `reply` is the result
@@ -227,11 +231,12 @@ using PeerMessage =
     std::variant<raft::Message, Forward, ForwardReply, ReadIndexRequest, ReadIndexReply,
                  ChecksumReport, ChecksumVerdict, GenesisOffer, ClockReport, JoinRequest, Busy,
                  PresenceRequest, PresenceReply, UntimedReadIndexReply, ConnectionForward,
-                 UsageReport, TimeUsed, ExecutionReport, ContactReport, ContactAck>;
+                 UsageReport, TimeUsed, ExecutionReport, ContactReport, ContactAck, AwaitedForward>;
 
-// Returns nullptr unless the message is a forwarded write of either type.
+// Returns nullptr unless the message is a forwarded write of any type.
 [[nodiscard]] inline const Forward* as_forward(const PeerMessage& message) {
   if (const auto* const forward = std::get_if<ConnectionForward>(&message)) return forward;
+  if (const auto* const forward = std::get_if<AwaitedForward>(&message)) return forward;
   return std::get_if<Forward>(&message);
 }
 

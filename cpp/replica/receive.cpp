@@ -29,8 +29,10 @@ Status Replica::Impl::on_raft_message(NodeId from, raft::Message message) {
   return {};
 }
 
-void Replica::Impl::on_forward(NodeId from, Forward forward, std::uint64_t connection) {
-  const Origin origin = next_origin(from, forward.id, connection);
+void Replica::Impl::on_forward(NodeId from, Forward forward, std::uint64_t connection,
+                               bool awaits_commit) {
+  Origin origin = next_origin(from, forward.id, connection);
+  origin.awaits_commit = awaits_commit;
   if (!context.is_leader() || forward.term != core.term() || hash_check.status().diverged ||
       !absences.accepts_writes_from(from)) {
     return outbox.abandon(origin, Outcome::kNotLeader);
@@ -67,6 +69,9 @@ Status Replica::receive(Instant now, NodeId from, PeerMessage message) {
     self.on_forward(from, std::move(*forward), /*connection=*/0);
   } else if (const auto* write = std::get_if<ConnectionForward>(&message)) {
     self.on_forward(from, {write->id, write->request, write->term}, write->connection);
+  } else if (const auto* awaited = std::get_if<AwaitedForward>(&message)) {
+    self.on_forward(from, {awaited->id, awaited->request, awaited->term}, awaited->connection,
+                    /*awaits_commit=*/true);
   } else if (const auto* reply = std::get_if<ForwardReply>(&message)) {
     self.router.on_reply(from, *reply);
   } else if (const auto* execution = std::get_if<ExecutionReport>(&message)) {

@@ -47,7 +47,8 @@ void Replica::submit(Instant now, RequestBatch& batch) {
     } else if (item.mode != RequestBatch::Mode::kWrite) {
       const bool is_local = item.mode == RequestBatch::Mode::kLocalRead;
       self.sequencer.add_read(origin, std::move(encoded),
-                              is_local ? std::optional(item.min_index) : std::nullopt);
+                              is_local ? std::optional(item.min_index) : std::nullopt,
+                              item.is_brief);
     } else {
       const std::size_t stamp = item.offset - kStampBytes;
       QueuedWrite write{origin,
@@ -76,6 +77,8 @@ Output Replica::end_iteration(Instant now, WallMillis wall) {
   const Duration clock_jump = self.timekeeper.follow_wall_clock();
   self.append(self.timekeeper.due_wall_offset());
   self.serve_requests();
+  for (const NodeId node : self.outbox.take_awaiting_commit())
+    self.step(raft::AnnounceCommit{node});
   self.compare_checksums();
   self.report_applied();
 
@@ -167,6 +170,8 @@ void Replica::peer_lost(Instant now, NodeId peer) {
   impl_->at(now).router.on_peer_lost(peer);
   impl_->step(raft::PeerLost{peer});
 }
+
+void Replica::peer_switched(Instant now, NodeId peer) { impl_->at(now).router.on_peer_lost(peer); }
 
 void Replica::checkpointed(Instant now, Index through) {
   // The checkpoint may contain entries that were applied since the last iteration.

@@ -99,6 +99,9 @@ struct Options {
   std::function<bool(std::uint64_t id, bool is_optional)> wants_reply = [](auto, auto) {
     return true;
   };
+  // Returns true if clients of this node cache values. A follower then tries to apply a write
+  // before it replies, because it learns only from the log which values to invalidate.
+  std::function<bool()> has_tracking_clients = [] { return false; };
   // Used only for Completion::execution_time, so it affects no decision.
   std::function<Instant()> clock = [] { return Instant{}; };
   // Soft limit on the replies in one Output. Further reads and entries wait for the next Output.
@@ -124,6 +127,7 @@ class RequestBatch {
     bool has_short_reply = false;  // see kv::RequestInfo
     std::size_t offset = 0;        // start of the encoded request in buffer()
     std::size_t size = 0;
+    bool is_brief = false;  // a read that fails after Options::election_wait, whatever the cause
   };
 
   // To add a request, call begin(), append to buffer() with kv::encode_request(), and then call
@@ -132,6 +136,8 @@ class RequestBatch {
   void commit(std::uint64_t id, std::uint64_t connection, Mode mode, Index min_index = {},
               bool has_short_reply = false);
   void abandon();
+  // Requires: the last request is a read.
+  void mark_last_brief() { items_.back().is_brief = true; }
   // Requires: the batch has at least two requests.
   void swap_last_two() { std::swap(items_.back(), items_[items_.size() - 2]); }
 
@@ -162,6 +168,7 @@ struct Completion {
   Index index;  // log index (revision) of a write, for kReplied and kUncertain
   kv::Reply reply;
   Duration execution_time{};  // of a read, or of the dry run and the application of a write
+  Index applied{};            // this node's applied index when the request completed
 };
 
 // The driver's work after an iteration. It must start writing the `persist` batches, send
@@ -234,6 +241,8 @@ class Replica {
   void resumed(Instant now, Duration stall, bool was_interrupted = false);
   void set_limits(const kv::Limits& limits);
   void peer_lost(Instant now, NodeId peer);
+  // A connection to or from `peer` was replaced, which may have lost forwarded writes or replies.
+  void peer_switched(Instant now, NodeId peer);
   void checkpointed(Instant now, Index through);  // the checkpoint must be durable
   void snapshot_chunk(Instant now, raft::SnapshotChunk chunk);
   void snapshot_unavailable(Instant now, NodeId to);

@@ -149,7 +149,8 @@ struct Replica::Impl {
 
   // receive.cpp
   Status on_raft_message(NodeId from, raft::Message message);
-  void on_forward(NodeId from, Forward forward, std::uint64_t connection);
+  void on_forward(NodeId from, Forward forward, std::uint64_t connection,
+                  bool awaits_commit = false);
   void on_state_hash_report(NodeId from, const ChecksumReport& report);
 
   Origin next_origin(NodeId node, std::uint64_t id, std::uint64_t connection) {

@@ -207,12 +207,13 @@ void Sequencer::activate(std::uint64_t id, Connection& connection) {
   if (!std::exchange(connection.is_active, true)) active_.push_back(id);
 }
 
-void Sequencer::add_read(const Origin& origin, Slice request, std::optional<Index> min_index) {
+void Sequencer::add_read(const Origin& origin, Slice request, std::optional<Index> min_index,
+                         bool is_brief) {
   Connection& connection = connections_[origin.connection];
   activate(origin.connection, connection);
   KV_CHECK(connection.reads.empty() || connection.reads.back().origin.sequence < origin.sequence,
            "the reads of a connection must be added in order of arrival");
-  connection.reads.push_back({origin, std::move(request), min_index});
+  connection.reads.push_back({origin, std::move(request), min_index, is_brief});
   if (!min_index) read_index_.on_read(origin.sequence);
 }
 
@@ -340,6 +341,10 @@ void Sequencer::expire_reads(Connection& connection) {
         context_, read.awaits_expiry ? connection.delayed_until : read.origin.retry_deadline);
     if (!has_index && !context_.service.has_leader())
       deadline = std::min(deadline, leader_deadline(connection));
+    if (read.is_brief) {
+      deadline = std::min({deadline, read.origin.arrived_at + context_.options.election_wait,
+                           context_.service.election_deadline()});
+    }
     if (context_.now < deadline) {
       next_deadline_ = std::min(next_deadline_, deadline);
       return;

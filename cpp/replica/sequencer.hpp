@@ -49,7 +49,7 @@ class Sequencer {
         evaluate_(std::move(evaluate)) {}
 
   // A read with `min_index` is not linearizable, and waits for that index instead.
-  void add_read(const Origin& origin, Slice request, std::optional<Index> min_index);
+  void add_read(const Origin& origin, Slice request, std::optional<Index> min_index, bool is_brief);
   // Returns true if the write may start. Otherwise `write` is moved here, until advance() returns
   // it.
   [[nodiscard]] bool add_write(QueuedWrite& write);
@@ -77,6 +77,7 @@ class Sequencer {
     Origin origin;
     Slice request;
     std::optional<Index> min_index;
+    bool is_brief = false;       // see RequestBatch::Item
     bool awaits_expiry = false;  // it has met a key that is due
     ColdWait cold_wait{};
   };

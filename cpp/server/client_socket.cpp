@@ -27,9 +27,11 @@ class ClientSocket final : public frontend::Socket, net::ClientHandler {
   [[nodiscard]] std::string source() const override { return net::source_address(remote()); }
   [[nodiscard]] wire::OutputBuffer& output() override { return connection_->output_buffer(); }
   void schedule_flush() override { std::ignore = connection_->output(); }
+  void schedule_early_flush() override { connection_->schedule_early_flush(); }
   [[nodiscard]] bool has_hung_up() const override { return connection_->has_hung_up(); }
   [[nodiscard]] Duration age() const override { return connection_->time_since_sending(); }
   void close_after_flush() override { connection_->close_after_flush(); }
+  [[nodiscard]] bool has_unused_input() const override { return connection_->has_unused_input(); }
   void set_flow(frontend::Flow flow) override {
     switch (flow) {
       case frontend::Flow::kReading:

@@ -124,6 +124,10 @@ void PeerNetwork::on_link_lost(net::PeerLink& link, const std::string& reason) {
   peers_.link_lost(monotonic_now(), link.peer(), reason);
 }
 
+void PeerNetwork::on_link_replaced(net::PeerLink& link) {
+  peers_.link_replaced(monotonic_now(), link.peer());
+}
+
 void PeerNetwork::on_dial_failed(net::PeerLink& link) {
   peers_.probe().on_answer(link.peer(), /*has_other_cluster=*/false);
 }

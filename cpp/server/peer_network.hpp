@@ -83,6 +83,7 @@ class PeerNetwork final : net::PeerLinkHandler, net::InboundLinkHandler {
   replica::Hello hello_for(net::PeerLink& link) override;
   void on_link_up(net::PeerLink& link, const replica::Hello& peer_hello) override;
   void on_link_lost(net::PeerLink& link, const std::string& reason) override;
+  void on_link_replaced(net::PeerLink& link) override;
   void on_dial_failed(net::PeerLink& link) override;
   void on_link_refused(net::PeerLink& link, const Error& reason) override;
   // net::InboundLinkHandler

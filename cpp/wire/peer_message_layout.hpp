@@ -46,6 +46,9 @@ auto layout(Is<replica::Forward> auto& m) { return Layout(16, m.id, m.term, m.re
 auto layout(Is<replica::ConnectionForward> auto& m) {
   return Layout(33, m.id, m.term, m.request, m.connection);
 }
+auto layout(Is<replica::AwaitedForward> auto& m) {
+  return Layout(39, m.id, m.term, m.request, m.connection);
+}
 auto layout(Is<replica::ForwardReply> auto& m) {
   return Layout(17, m.id, m.outcome, m.index, m.reply);
 }

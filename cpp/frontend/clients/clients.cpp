@@ -61,9 +61,7 @@ std::size_t Clients::on_input(std::uint64_t id, BytesView bytes) {
   client.last_used = ++lru_clock_;
   client.socket->schedule_flush();
   const std::uint64_t watches = parts_.listeners.watches.added();
-  // The replica would take input that is parsed after an outage for new requests.
-  if (view_.service().is_overdue(client.throttled_since) && client.socket->has_hung_up())
-    client.connection.close(CloseReason::kHangUp);
+  outages_.on_input(client);
   const std::size_t consumed = client.flow == Flow::kBuffering ? 0 : client.connection.feed(bytes);
   if (consumed < bytes.size()) {
     const Instant now = view_.now();
@@ -132,6 +130,7 @@ void Clients::after_progress(ConnectedClient& client) {
 void Clients::close(ConnectedClient& client) {
   const std::uint64_t id = client.connection.client().id;
   client.connection.on_closed();
+  outages_.on_closed(client);
   if (const auto reason = client.connection.client().close_reason())
     log_.connection_closed(client.connection.client().address, *reason);
   parts_.presence.connection_closed(id);
@@ -245,6 +244,7 @@ void Clients::complete(replica::Completion&& completion) {
   client->socket->schedule_flush();
   client->connection.complete(std::move(completion));
   after_progress(*client);
+  waiting_.push_redirected();
   waiting_.schedule_serve_blocked();
   subscribers_.feed_monitors();  // the commands of a script
 }

@@ -80,6 +80,9 @@ class Clients final : public node::Clients, ClientHost {
   [[nodiscard]] bool has_unread_replies(std::uint64_t id) const override;
   [[nodiscard]] replica::ClientWait client_wait(std::uint64_t id) const override;
   [[nodiscard]] bool wants_reply(std::uint64_t request, bool is_optional) const override;
+  [[nodiscard]] bool has_tracking_clients() const override {
+    return parts_.listeners.watches.has_tracking();
+  }
   void on_entries_applied() override { waiting_.on_entries_applied(); }
   [[nodiscard]] bool has_blocked_clients() const override { return !parts_.key_waits.empty(); }
   void notify(const node::AppliedEvents& events) override;

@@ -11,6 +11,9 @@ namespace kvcluster::frontend {
 namespace {
 
 constexpr Duration kClosingInterval = std::chrono::milliseconds(100);
+// After a long absence, a node needs a few round trips to learn the outcome of its writes. If it
+// needs longer than the shortest such absence, its clients are better served by another node.
+constexpr Duration kMaxDrainTime = std::chrono::seconds(2);
 
 }  // namespace
 
@@ -29,6 +32,12 @@ void OutageHandler::for_each_client(absl::FunctionRef<void(ConnectedClient&)> ac
 
 void OutageHandler::poll(Instant now) {
   check_for_recovery();
+  if (now >= drain_deadline_) {
+    drain_deadline_ = Instant::max();
+    for_each_client([](ConnectedClient& client) {
+      if (client.connection.is_draining()) client.connection.abort(CloseReason::kLongAbsence);
+    });
+  }
   if (view_.service().is_isolated(now)) subscribers_.close_listeners();
   // A stopping node disconnects its clients by itself, and first confirms their pops.
   if (!is_unavailable(view_) || is_stopping(view_.phase())) return next_closing_.reset();
@@ -69,20 +78,22 @@ void OutageHandler::check_for_recovery() {
   // The replica drops the writes that have been parsed.
   for_each_client([&](ConnectedClient& client) {
     if (service.is_overdue(client.connection.client().last_used) && client.socket->has_hung_up())
-      client.connection.close(CloseReason::kHangUp);
+      client.connection.close(CloseReason::kHangUpInOutage);
   });
 }
 
-// The fault may also have hidden a hang-up, or may still delay a write in the client's kernel.
+// The fault may also have hidden a hang-up, or may still delay a write in the client's kernel. A
+// write that is in the log already can overtake nothing, so its client gets the reply.
 void OutageHandler::act_as_restarted() {
   return_pops(PopLedger::Scope::kAll);
+  drain_deadline_ = view_.now() + kMaxDrainTime;
   bool has_closed = false;
   for_each_client([&](ConnectedClient& client) {
     const ClientState& state = client.connection.client();
     const bool is_listener = state.tracking_enabled || parts_.listeners.contains(state);
     if (is_listener && !client.connection.has_written())
       return client.connection.close_at_next_write();
-    client.connection.abort(CloseReason::kLongAbsence);
+    client.connection.drain(CloseReason::kLongAbsence);
     has_closed = true;
   });
   if (!has_closed) return;
@@ -90,7 +101,7 @@ void OutageHandler::act_as_restarted() {
   log_.outage(
       view_.now(), "node_was_away",
       fmt::format("the cluster has served without this node for at least {:.1f} s. The node "
-                  "has closed its client connections, because their writes may be outdated",
+                  "is closing its client connections, because their writes may be outdated",
                   absence.count()));
 }
 
@@ -101,17 +112,34 @@ void OutageHandler::on_accepted(ConnectedClient& client) {
   bool is_abandoned = service.is_overdue(opened_at) && client.socket->has_hung_up();
   if (mutated(Mutant::kUnreadInputRuns)) is_abandoned = false;
   if (!is_abandoned && opened_at > service.long_absence_ended_at()) return;
-  client.connection.abort(is_abandoned ? CloseReason::kHangUp : CloseReason::kLongAbsence);
+  client.connection.abort(is_abandoned ? CloseReason::kHangUpInOutage : CloseReason::kLongAbsence);
   client.socket->close_after_flush();
+}
+
+// The replica would take input that is parsed after an outage for new requests.
+void OutageHandler::on_input(ConnectedClient& client) {
+  if (view_.service().is_overdue(client.throttled_since) && client.socket->has_hung_up())
+    client.connection.close(CloseReason::kHangUpInOutage);
+}
+
+void OutageHandler::on_closed(const ConnectedClient& client) {
+  const auto reason = client.connection.client().close_reason();
+  const bool is_due_to_outage = reason == CloseReason::kHangUpInOutage ||
+                                reason == CloseReason::kLongAbsence ||
+                                client.connection.is_abandoned();
+  if (is_due_to_outage && client.socket->has_unused_input()) report_dropped_write();
+}
+
+void OutageHandler::report_dropped_write() {
+  log_.outage(view_.now(), "write_dropped",
+              "dropped the pending commands of a client whose connection ended because of an "
+              "outage. They could have overtaken its later writes");
 }
 
 void OutageHandler::on_request_failed(replica::Completion::Outcome outcome,
                                       replica::ClientWait wait) {
-  if (wait == replica::ClientWait::kHungUp && outcome == replica::Completion::Outcome::kNoLeader) {
-    log_.outage(view_.now(), "write_dropped",
-                "dropped the pending commands of a client whose connection ended during an outage, "
-                "because they could overtake its later writes");
-  }
+  if (wait == replica::ClientWait::kHungUp && outcome == replica::Completion::Outcome::kNoLeader)
+    report_dropped_write();
   // The request may have been a worker's attempt to record its job, which the worker then drops.
   // On a stopping node, Redis clients wait only for an election too.
   const bool may_drop_job = wait == replica::ClientWait::kOutage ||

@@ -3,7 +3,8 @@
 //
 //   state                     action
 //   an outage has ended       ignores the remaining input of the clients that have hung up
-//   a long absence has ended  closes the old connections, and returns the unconfirmed pops
+//   a long absence has ended  answers the committed writes of the old connections, closes those
+//                             connections, and returns the unconfirmed pops
 //   the node is isolated      closes the subscribers and watchers
 //   the node cannot serve     closes the Redis clients, and returns the unconfirmed pops
 //
@@ -32,12 +33,16 @@ class OutageHandler {
   void check_for_recovery();
   // The connection may have waited in the kernel's queue during an outage.
   void on_accepted(ConnectedClient& client);
+  // Must precede the parsing of the client's input.
+  void on_input(ConnectedClient& client);
+  void on_closed(const ConnectedClient& client);
   // A request has failed. `wait` describes its client.
   void on_request_failed(replica::Completion::Outcome outcome, replica::ClientWait wait);
 
  private:
   void for_each_client(absl::FunctionRef<void(ConnectedClient&)> action);
   void act_as_restarted();
+  void report_dropped_write();
   void return_pops(PopLedger::Scope scope);
   void close_redis_clients(Instant now);
 
@@ -48,7 +53,8 @@ class OutageHandler {
   ClientLog& log_;
   Instant handled_outage_ = Instant::min();
   Instant handled_absence_ = Instant::min();
-  std::optional<Instant> next_closing_;  // set while the node cannot serve
+  std::optional<Instant> next_closing_;      // set while the node cannot serve
+  Instant drain_deadline_ = Instant::max();  // of the connections from before a long absence
 };
 
 }  // namespace kvcluster::frontend

@@ -17,6 +17,13 @@ constexpr auto kProgressInterval = std::chrono::seconds(1);
 // How often blocked commands check that the cluster is still available.
 constexpr auto kWaitCheckInterval = std::chrono::milliseconds(100);
 
+// A client may write on one connection and cache on another, so invalidations are sent before the
+// replies to other connections. `unsent` is the size of the output before the invalidations.
+void flush_invalidations_early(ConnectedClient& client, std::size_t unsent) {
+  if (unsent == 0 && client.connection.queue().output_bytes() > 0)
+    client.socket->schedule_early_flush();
+}
+
 }  // namespace
 
 void WaitingClients::for_each(const ConnectionIds& connections,
@@ -55,7 +62,9 @@ void WaitingClients::enforce_users() {
 
 void WaitingClients::on_entries_applied() {
   enforce_users();
-  if (!parts_.listeners.watches.empty() && push_deadline_ == Instant::max())
+  // Invalidations must leave together with the replies to the writes that caused them.
+  const KeyWatches& watches = parts_.listeners.watches;
+  if (watches.has_tracking() || (!watches.empty() && push_deadline_ == Instant::max()))
     push_changes(/*notify_progress=*/false);
   serve_blocked();
 }
@@ -161,15 +170,21 @@ void WaitingClients::push_changes(bool notify_progress) {
     caught_up =
         client->connection.push_changes(*ring, kMaxWatchOutput - unsent, budget, notify_progress) &&
         caught_up;
+    if (client->connection.client().tracking_enabled) flush_invalidations_early(*client, unsent);
     host_.after_progress(*client);
-    // Redirected invalidations are charged to no connection until they are delivered.
-    for (const auto& [target, keys] : parts_.listeners.watches.take_redirected()) {
-      for_each({target}, [&](Connection& connection) {
-        push_redirected_invalidation(connection.client(), connection.queue(), keys);
-      });
-    }
+    push_redirected();
   }
   if (!caught_up || budget == 0) schedule_push_changes();
+}
+
+void WaitingClients::push_redirected() {
+  for (const auto& [target, keys] : parts_.listeners.watches.take_redirected()) {
+    for_each({target}, [&](Connection& connection) {
+      const std::size_t unsent = connection.queue().output_bytes();
+      push_redirected_invalidation(connection.client(), connection.queue(), keys);
+      flush_invalidations_early(*host_.find(target), unsent);
+    });
+  }
 }
 
 void WaitingClients::schedule_push_changes() {

@@ -42,6 +42,8 @@ class WaitingClients {
   // Schedules sending changes to watchers in a later event loop iteration, so that a backlog cannot
   // stall the loop.
   void schedule_push_changes();
+  // Delivers the redirected invalidations, which are charged to no connection until then.
+  void push_redirected();
 
  private:
   using ConnectionIds = std::vector<std::uint64_t>;

@@ -165,6 +165,7 @@ Reply run_phase(const CommandCall& call) {
 Reply run_reset(const CommandCall& call, AccessControl& access, Listeners& listeners,
                 Presence& presence) {
   ClientState& client = call.client;
+  if (await_earlier_messages(call)) return Reply::nil();  // the command runs again
   if (!call.client.subscribed.empty()) hold_replies_for_peers(call, presence);
   listeners.remove(client);
   const ClientState old = std::exchange(client, ClientState());

@@ -37,6 +37,11 @@ void hold_replies_for_peers(const CommandCall& call, Presence& presence) {
   presence.await_counts(call.submitter.reserve({.is_silent = true}));
 }
 
+bool await_earlier_messages(const CommandCall& call) {
+  if (mutated(Mutant::kUnsubscribeBeforeCatchUp)) return false;
+  return !call.client.subscribed.empty() && call.catch_up.start_brief();
+}
+
 namespace {
 
 void run_subscribe(const CommandCall& call, Listeners& listeners, Presence& presence) {
@@ -62,6 +67,7 @@ void run_subscribe(const CommandCall& call, Listeners& listeners, Presence& pres
 void run_unsubscribe(const CommandCall& call, Listeners& listeners, Presence& presence) {
   const BytesView command = find_local_command(call.args[0])->name;
   const ChannelKind kind = kind_of_command(command);
+  if (await_earlier_messages(call)) return;
   std::vector<Bytes> names(call.args.begin() + 1, call.args.end());
   if (names.empty())
     names.assign(call.client.subscribed.of(kind).begin(), call.client.subscribed.of(kind).end());

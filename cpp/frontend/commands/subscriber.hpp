@@ -20,4 +20,9 @@ void encode_message_head(std::size_t count, wire::RespVersion version, Bytes& ou
 [[nodiscard]] bool subscriptions_allowed(NodeView& view, const Monitors& monitors,
                                          const ClientState& client);
 
+// Returns true if a command that ends subscriptions must wait until this node has delivered the
+// messages that were acknowledged before it. Libraries send such commands during their cleanup, so
+// the command succeeds even if the wait fails.
+[[nodiscard]] bool await_earlier_messages(const CommandCall& call);
+
 }  // namespace kvcluster::frontend

@@ -176,7 +176,6 @@ bool push_invalidations(const PushBatch& batch, KeyWatch& watch, const Blocker& 
       return true;
     }
     if (batch.is_exhausted()) return false;
-    if (watch.cursor.next < batch.ring.oldest()) tracked.invalidate_all = true;
     if (tracked.fence_revision < watch.cursor.next) {
       tracked.fence_revision = batch.ring.last();
       tracked.fence_reply = batch.queue.next_number();
@@ -185,7 +184,7 @@ bool push_invalidations(const PushBatch& batch, KeyWatch& watch, const Blocker& 
     // Do not wait for a blocked command. It may never return, and its reply is not cached.
     const bool only_blocked = blocker.active() && batch.queue.size() == 1 && !blocker.is_writing();
     if (batch.queue.first_unsent() < tracked.fence_reply && !only_blocked) return false;
-    if (std::exchange(tracked.invalidate_all, false)) {
+    if (std::exchange(tracked.invalidate_all, false) || watch.cursor.next < batch.ring.oldest()) {
       send_invalidation(batch, tracked, kv::Reply::nil());
       tracked.untrack_all();
       watch.cursor = {.next = tracked.fence_revision.next()};

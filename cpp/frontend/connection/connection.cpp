@@ -69,11 +69,27 @@ void Connection::deliver(replica::Completion&& completion) {
   // failed.
   const bool is_write = completion.index != Index{};
   if (completion.outcome == kReplied &&
-      (pops_.is_unconfirmed_at(completion.index) || (is_abandoned_ && is_write)))
+      (pops_.is_unconfirmed_at(completion.index) || (ending_ > Ending::kDrained && is_write)))
     completion.outcome = kUncertain;
+  if (is_draining()) {
+    const bool is_returnable =
+        waiting.kind == ReplyKind::kBlocking && blocker_.is_popping() && parts_.pops.is_enabled();
+    if (completion.outcome != kReplied || is_returnable) queue_.discard_from(id, kReplyNumberMask);
+  }
   // The rest of the input could otherwise run long after the client has gone.
   if (queue_.is_output_closed() && completion.outcome != kReplied && completion.outcome != kRefused)
     close(CloseReason::kHangUp);
+  // As in Redis, a reply follows the invalidations of earlier writes, and precedes its own.
+  bool invalidates = client_.tracking_enabled && completion.outcome == kReplied;
+  if (mutated(Mutant::kReplyBeforeInvalidation)) invalidates = false;
+  const std::uint64_t number = queue_.full_number(id, kReplyNumberMask);
+  const Index seen = is_write ? std::min(completion.index, completion.applied) : completion.applied;
+  if (invalidates && !is_write) watcher_.push_invalidations_through(seen, number);
+  const auto push_own_invalidations = [&] {
+    if (!invalidates || !is_write) return;
+    queue_.flush_ready(number);
+    watcher_.push_invalidations_through(seen, number);
+  };
   Index index;
   if (completion.outcome == kReplied) {
     index = completion.index;
@@ -94,9 +110,12 @@ void Connection::deliver(replica::Completion&& completion) {
     queue_.discard_from(id, kReplyNumberMask);
     close(CloseReason::kNodeUnavailable);
   }
-  if (waiting.kind == ReplyKind::kBlocking) return blocker_.complete(std::move(reply), index);
+  if (waiting.kind == ReplyKind::kBlocking) {
+    blocker_.complete(std::move(reply), index);
+    return push_own_invalidations();
+  }
   if (waiting.kind == ReplyKind::kCatchUp) return catch_up_.complete(id, waiting, std::move(reply));
-  submitter_.deliver(id, waiting, reply);
+  submitter_.deliver(id, waiting, reply, push_own_invalidations);
 }
 
 void Connection::consume_script_traces(replica::Completion& completion) {
@@ -113,22 +132,29 @@ void Connection::close(CloseReason reason) {
   blocker_.unblock(kv::Reply::nil());
 }
 
-void Connection::abandon(CloseReason reason) {
-  is_abandoned_ = true;
+void Connection::end(Ending ending, CloseReason reason) {
+  ending_ = std::max(ending_, ending);
   close(reason);
 }
 
 void Connection::abort(CloseReason reason) {
-  is_aborted_ = true;
   queue_.discard_from(queue_.first_unsent(), UINT64_MAX);
-  abandon(reason);
+  end(Ending::kAborted, reason);
+}
+
+void Connection::drain(CloseReason reason) {
+  if (mutated(Mutant::kCommittedReplyDropped)) return abort(reason);
+  if (is_abandoned()) return abort(reason);
+  end(Ending::kDrained, reason);
 }
 
 bool Connection::is_finished() const {
   if (!client_.is_closing()) return false;
   const bool is_delayed =
       client_.close_reason() == CloseReason::kNodeUnavailable && client_.is_paused();
-  return is_aborted_ || (queue_.empty() && !pops_.is_sending() && !is_delayed);
+  if (ending_ == Ending::kAborted) return true;
+  if (is_draining() && queue_.is_discarded(queue_.first_unsent())) return true;
+  return queue_.empty() && !pops_.is_sending() && !is_delayed;
 }
 
 bool Connection::waits_through_outage() const {

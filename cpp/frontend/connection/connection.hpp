@@ -45,9 +45,12 @@ class Connection {
   // Clients closes the socket once is_finished(), and calls on_closed() when the socket has gone.
   void close(CloseReason reason);
   // Like close(), but the pending writes are dropped if possible, and none of them succeeds.
-  void abandon(CloseReason reason);
+  void abandon(CloseReason reason) { end(Ending::kAbandoned, reason); }
   // Like abandon(), but discards the pending replies instead of waiting for them.
   void abort(CloseReason reason);
+  // Like close(), but the pending writes are dropped if possible. Replies are sent until a request
+  // fails. A blocking pop gets no reply if its element can be returned.
+  void drain(CloseReason reason);
   void close_at_next_write() { flow_.close_at_next_write(); }
   [[nodiscard]] bool is_finished() const;
   void on_closed() { pops_.on_closed(); }
@@ -58,7 +61,8 @@ class Connection {
   [[nodiscard]] ReplyQueue& queue() { return queue_; }  // for messages and RDB transfers
   [[nodiscard]] Blocker& blocker() { return blocker_; }
 
-  [[nodiscard]] bool is_abandoned() const { return is_abandoned_; }
+  [[nodiscard]] bool is_abandoned() const { return ending_ != Ending::kNone; }
+  [[nodiscard]] bool is_draining() const { return ending_ == Ending::kDrained; }
   [[nodiscard]] bool has_written() const { return submitter_.has_written(); }
   [[nodiscard]] bool has_returned_pop() const { return pops_.is_returned(); }
   // Whether the pending commands wait for a leader for longer than an election takes.
@@ -73,6 +77,10 @@ class Connection {
   [[nodiscard]] std::size_t in_flight_bytes() const;
 
  private:
+  // Each value discards more replies than the previous one.
+  enum class Ending : std::uint8_t { kNone, kDrained, kAbandoned, kAborted };
+
+  void end(Ending ending, CloseReason reason);
   void deliver(replica::Completion&& completion);
   void leave_unavailable_node();
   void consume_script_traces(replica::Completion& completion);
@@ -93,8 +101,7 @@ class Connection {
   Login login_{parts_, client_, queue_, blocker_, watcher_};
   CommandPipeline pipeline_{parts_,    client_,  queue_, recorder_, submitter_,
                             catch_up_, blocker_, flow_,  login_};
-  bool is_abandoned_ = false;
-  bool is_aborted_ = false;
+  Ending ending_ = Ending::kNone;
 };
 
 }  // namespace kvcluster::frontend

@@ -107,6 +107,27 @@ bool Watcher::push_changes(const replica::ChangeRing& ring, std::size_t max_byte
   return caught_up;
 }
 
+void Watcher::push_invalidations_through(Index revision, std::uint64_t reply) {
+  const replica::ChangeRing* const ring = view_.changes();
+  if (ring == nullptr || queue_.first_unsent() < reply) return;
+  if (const auto reason = client_.close_reason()) {
+    // The tracking has ended, but the client does not know that before the connection closes.
+    if (reason == CloseReason::kNodeStopping || reason == CloseReason::kLongAbsence)
+      push_redirected_invalidation(client_, queue_, kv::Reply::nil());
+    return;
+  }
+  for (KeyWatch& watch : watches_.of(client_.id)) {
+    // An overflow has forgotten the keys of the pending replies, so it must follow them.
+    if (!watch.tracked || watch.tracked->invalidate_all || watch.cursor.next > revision) continue;
+    watch.tracked->fence_revision = revision;
+    watch.tracked->fence_reply = queue_.first_unsent();
+    std::size_t budget = SIZE_MAX;
+    push_invalidations({view_, watches_, registry_, limit_hits_, client_, queue_, *ring,
+                        queue_.between_replies(), SIZE_MAX, budget},
+                       watch, blocker_);
+  }
+}
+
 bool Watcher::push_prefix(const PushBatch& batch, KeyWatch& watch) {
   if (watch.cursor.next > batch.ring.last()) return true;
   Bytes changes;

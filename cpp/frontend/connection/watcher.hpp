@@ -30,6 +30,10 @@ class Watcher {
   // progress notifications. Returns false if changes may remain.
   bool push_changes(const replica::ChangeRing& ring, std::size_t max_bytes, std::size_t& budget,
                     bool notify_progress);
+  // Sends the invalidations up to `revision` without waiting for the replies from number `reply`
+  // on. Does nothing while an earlier reply is pending. Requires: tracking is enabled, and those
+  // replies show the state at `revision` or a later one.
+  void push_invalidations_through(Index revision, std::uint64_t reply);
   // Ends forbidden watches and invalidates all tracked keys. Requires: a restricted user.
   void enforce_permissions();
 

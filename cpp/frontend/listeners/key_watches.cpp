@@ -109,6 +109,7 @@ std::size_t KeyWatches::remove_prefixes(std::uint64_t connection) {
 }
 
 void KeyWatches::stop_tracking(std::uint64_t connection) {
+  tracking_.erase(connection);
   remove_if(connection, [](const KeyWatch& watch) { return watch.tracked != nullptr; });
 }
 
@@ -119,6 +120,7 @@ void KeyWatches::track(std::uint64_t connection, Index from, Tracking tracking) 
     watch.cursor = {.next = from};
     watch.tracked = std::make_unique<TrackedKeys>();
     keys = watch.tracked.get();
+    tracking_.insert(connection);
   }
   keys->caching = false;
   keys->tracking = std::move(tracking);

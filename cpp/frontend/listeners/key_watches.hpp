@@ -68,7 +68,7 @@ struct TrackedKeys {
   std::size_t key_bytes = 0;
   Bytes last_evicted{};             // round-robin eviction cursor
   std::set<Index> own_revisions{};  // NOLOOP
-  bool invalidate_all = false;      // too many keys, or changes were compacted
+  bool invalidate_all = false;      // too many keys, or the permissions have changed
   // Changes up to `fence_revision` are sent only after all replies before `fence_reply`.
   // Otherwise an old value could arrive after its invalidation.
   Index fence_revision{};
@@ -95,7 +95,11 @@ class KeyWatches {
   void stop_tracking(std::uint64_t connection);
   // Returns nullptr if tracking is off for the connection.
   [[nodiscard]] TrackedKeys* tracked(std::uint64_t connection);
-  void remove(std::uint64_t connection) { by_connection_.erase(connection); }
+  [[nodiscard]] bool has_tracking() const { return !tracking_.empty(); }
+  void remove(std::uint64_t connection) {
+    by_connection_.erase(connection);
+    tracking_.erase(connection);
+  }
   // These leave tracking on, and return the number of watches removed.
   std::size_t remove(std::uint64_t connection, BytesView prefix);
   std::size_t remove_prefixes(std::uint64_t connection);
@@ -128,6 +132,7 @@ class KeyWatches {
   std::size_t remove_if(std::uint64_t connection, const Predicate& predicate);
 
   std::map<std::uint64_t, std::vector<KeyWatch>> by_connection_;
+  std::set<std::uint64_t> tracking_;  // the connections that have TrackedKeys
   std::vector<KeyWatch> no_watches_;
   std::vector<std::pair<std::uint64_t, kv::Reply>> redirected_;
   std::uint64_t added_ = 0;

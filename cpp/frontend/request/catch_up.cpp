@@ -20,6 +20,11 @@ bool CatchUp::start_optional() {
   return pending();
 }
 
+bool CatchUp::start_brief() {
+  if (state_ == State::kIdle && start_optional()) batch_.mark_last_brief();
+  return pending();
+}
+
 bool CatchUp::start_if_stale() {
   const NodeView& view = view_;
   const kv::StateMachine* const state = view.state();

@@ -20,6 +20,9 @@ class CatchUp {
   // Like start(), for a command that can also run on this node's own state. It waits only for an
   // election, so that a node without a leader can be diagnosed. start() may then resume the wait.
   [[nodiscard]] bool start_optional();
+  // Like start_optional(), but the wait also ends if the node lags, or has been without a leader
+  // for as long as an election takes.
+  [[nodiscard]] bool start_brief();
   // Like start_optional(), but a leader that has applied its commit index does not wait. Such a
   // node may have been deposed without knowing it.
   [[nodiscard]] bool start_if_stale();

@@ -22,6 +22,8 @@ void PopDelivery::before_reply() {
   if (step_ != Step::kQueued) return;
   bool is_unwanted = ledger_.is_enabled() && has_hung_up_();
   if (mutated(Mutant::kPopSentAfterHangUp)) is_unwanted = false;
+  // A node that is closing its connections could not let the worker record the job.
+  is_unwanted |= ledger_.is_enabled() && client_.close_reason() == CloseReason::kNodeStopping;
   if (is_unwanted || queue_.is_discarded(number_)) return_element();
 }
 

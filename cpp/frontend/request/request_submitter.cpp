@@ -150,7 +150,7 @@ bool RequestSubmitter::may_resend_pipeline(bool is_write) const {
 }
 
 void RequestSubmitter::deliver(std::uint64_t id, const ReplyQueue::PendingReply& waiting,
-                               const kv::Reply& reply) {
+                               const kv::Reply& reply, absl::FunctionRef<void()> on_filled) {
   recorder_.count_errors(reply, id);
   if (waiting.pauses_input) awaits_reply_ = false;
   if (waiting.stats != nullptr) recorder_.record_reply(id, waiting, reply.is_error());
@@ -164,6 +164,7 @@ void RequestSubmitter::deliver(std::uint64_t id, const ReplyQueue::PendingReply&
   if (is_sent) wire::encode_reply(reply, waiting.version, out);
   request_bytes_ -= waiting.request_bytes;
   --requests_;
+  on_filled();
   pops_.after_reply();
   queue_.flush_ready();
 }

@@ -6,6 +6,8 @@
 // Invariant: a pipeline does not contain both a LOADING error and a write that may be applied.
 #pragma once
 
+#include <absl/functional/function_ref.h>
+
 #include <functional>
 #include <map>
 #include <optional>
@@ -62,8 +64,11 @@ class RequestSubmitter {
   // Turns a retryable error into LOADING if the client can safely resend its pipeline, and LOADING
   // into TRYAGAIN if it cannot.
   [[nodiscard]] kv::Reply adapt_error(kv::Reply error, const ReplyQueue::PendingReply& waiting);
-  // Fills the queue entry of request `id` and releases its memory.
-  void deliver(std::uint64_t id, const ReplyQueue::PendingReply& waiting, const kv::Reply& reply);
+  // Fills the queue entry of request `id` and releases its memory. `on_filled` is called before the
+  // replies behind that entry move to the output.
+  void deliver(
+      std::uint64_t id, const ReplyQueue::PendingReply& waiting, const kv::Reply& reply,
+      absl::FunctionRef<void()> on_filled = [] {});
 
   void begin_pipeline() {
     writes_in_pipeline_ = 0;

@@ -10,6 +10,7 @@ namespace kvcluster::frontend {
 enum class CloseReason : std::uint8_t {
   kQuit,
   kHangUp,
+  kHangUpInOutage,
   kProtocolError,
   kKilled,
   kAccessRevoked,
@@ -25,6 +26,7 @@ enum class CloseReason : std::uint8_t {
   constexpr std::string_view kTexts[] = {
       "the client sent QUIT",
       "the client hung up",
+      "the client hung up during an outage",
       "the client violated the protocol",
       "CLIENT KILL selected the client",
       "the client's user lost its access",

@@ -63,6 +63,12 @@ bool are_others_empty(const LocalMember& local, const PeerTable& table, NodeId i
   });
 }
 
+bool is_same_but_for_progress(replica::Hello hello, const replica::Hello& earlier) {
+  hello.term = earlier.term;
+  hello.committed = earlier.committed;
+  return hello == earlier;
+}
+
 // Whether a refusal is a normal step in a removal (kNotFound) or a join (kBusy).
 bool is_routine(const Error& refusal) {
   return refusal.code == ErrorCode::kNotFound || refusal.code == ErrorCode::kBusy;
@@ -174,6 +180,14 @@ void Peers::link_lost(Instant now, NodeId id, const std::string& reason) {
   disconnect(now, id, *peer, reason);
 }
 
+void Peers::link_replaced(Instant now, NodeId id) {
+  const Peer& peer = table_[id];
+  if (!peer.introduced) return;
+  on_switch(now, id, "packets were lost, so a new connection replaces the old one");
+  lost_.insert(id);
+  local_.replica()->peer_connected(now, *peer.hello);  // resends the entries in flight
+}
+
 void Peers::link_refused(Instant now, NodeId id, const Error& reason) {
   Peer* const peer = table_.find(id);
   if (peer == nullptr) return;
@@ -222,7 +236,13 @@ Status Peers::inbound_up(Instant now, const replica::Hello& hello) {
     return std::unexpected(unknown_.refuse(now, hello.from));
   }
   KV_TRY(check_not_clone(*peer, hello));
+  const bool is_switch = peer->introduced && is_same_but_for_progress(hello, *peer->hello);
   KV_TRY(admit(now, *peer, hello));
+  // This node's own messages are still on their way, and must not be sent again.
+  if (is_switch) {
+    on_switch(now, hello.from, "the peer has reconnected");
+    return {};
+  }
   if (peer->inbound_run_id) {
     // The old inbound link is dead. Closing it makes Formation discard the peer's Hello, so the
     // Hello must be admitted again.
@@ -386,6 +406,12 @@ void Peers::introduce(Instant now, Peer& peer) {
   if (std::exchange(peer.introduced, true)) return;
   handler_.on_introduced(peer.hello->from);
   local_.replica()->peer_connected(now, *peer.hello);
+}
+
+void Peers::on_switch(Instant now, NodeId id, const std::string& reason) {
+  handler_.on_lost(id, reason);
+  local_.replica()->peer_switched(now, id);
+  handler_.on_introduced(id);
 }
 
 void Peers::disconnect(Instant now, NodeId id, Peer& peer, const std::string& reason) {

@@ -54,6 +54,8 @@ class Peers {
   // Outbound connection events.
   void link_up(Instant now, const replica::Hello& hello);
   void link_lost(Instant now, NodeId id, const std::string& reason);
+  // The link continues on a new connection, and has lost the messages that were in flight.
+  void link_replaced(Instant now, NodeId id);
   // The code kNotFound means that a leader considers this node removed.
   void link_refused(Instant now, NodeId id, const Error& reason);
 
@@ -94,6 +96,8 @@ class Peers {
   // Introduces a connected peer, or takes the next step toward that.
   void try_introduce(Instant now, Peer& peer);
   void introduce(Instant now, Peer& peer);
+  // Either connection has been replaced. The peer stays introduced, and does not count as failed.
+  void on_switch(Instant now, NodeId id, const std::string& reason);
   void disconnect(Instant now, NodeId id, Peer& peer, const std::string& reason);
   void drop_removed_members(Instant now);
 

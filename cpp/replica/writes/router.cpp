@@ -155,7 +155,10 @@ void Router::route_as_follower(QueuedWrite request) {
   Forward forward = forwarder_.send(to, std::move(request), context_.request_deadline());
   if (context_.state.level() < kSecondLevel)
     return context_.outbox.send(to.node, std::move(forward));
-  context_.outbox.send(to.node, ConnectionForward{std::move(forward), connection});
+  ConnectionForward write{std::move(forward), connection};
+  if (context_.state.level() >= kFifthLevel && context_.options.has_tracking_clients())
+    return context_.outbox.send(to.node, AwaitedForward{std::move(write)});
+  context_.outbox.send(to.node, std::move(write));
 }
 
 // The outcome of an in-doubt write becomes known when a fence or an entry of a later term is
@@ -202,15 +205,38 @@ void Router::refuse_overtaken(const Origin& origin) {
 
 // A reply that an outage has delayed may grant a lock that has expired. This node then answers from
 // its own log, which shows the TTLs (see Applier).
-bool Router::may_be_outdated(NodeId from, const ForwardReply& reply) const {
-  const QueuedWrite* const write = forwarder_.find_sent_to(from, reply.id);
-  return write != nullptr && write->is_tagged &&
-         context_.now - write->origin.sent_at > kMaxReplyDelay &&
-         context_.service.may_be_overdue(write->origin.sent_at, context_.now);
+bool Router::may_be_outdated(Instant delayed_since) const {
+  return context_.now - delayed_since > kMaxReplyDelay &&
+         context_.service.may_be_overdue(delayed_since, context_.now);
 }
 
 void Router::on_reply(NodeId from, const ForwardReply& reply) {
-  if (reply.outcome == ForwardOutcome::kReplied && may_be_outdated(from, reply)) return;
+  const QueuedWrite* const write = forwarder_.find_sent_to(from, reply.id);
+  if (reply.outcome != ForwardOutcome::kReplied || write == nullptr || !write->is_tagged)
+    return handle_reply(from, reply);
+  const Instant sent_at = write->origin.sent_at;
+  if (may_be_outdated(sent_at)) return;
+  bool must_hold = context_.options.has_tracking_clients();
+  if (mutated(Mutant::kReplyBeforeApply)) must_hold = false;
+  if (!must_hold || context_.core.is_receiving_snapshot()) return handle_reply(from, reply);
+  const Instant since =
+      context_.service.may_be_overdue(sent_at, context_.now) ? sent_at : context_.now;
+  const Instant timeout = context_.timeouts.extended(sent_at + context_.options.request_timeout);
+  held_replies_.add({from, reply, since, std::min(since + HeldReplies::kMaxHold, timeout)});
+}
+
+void Router::release_replies(Instant due_by) {
+  for (const HeldReplies::Held& held : held_replies_.take_due(due_by)) {
+    if (!may_be_outdated(held.since)) handle_reply(held.from, held.reply);
+  }
+}
+
+void Router::on_snapshot_installed() {
+  release_replies(Instant::max());
+  handle_lost_replies(forwarder_.on_snapshot_installed());
+}
+
+void Router::handle_reply(NodeId from, const ForwardReply& reply) {
   if (reply.outcome == ForwardOutcome::kUncertain && forwarder_.mark_in_doubt(from, reply.id))
     return;
   auto request = forwarder_.take_replied(from, reply.id);
@@ -262,6 +288,7 @@ void Router::on_applied(const raft::Entry& entry, kv::Reply& result) {
   if (forwarder_.has_in_doubt() && is_fence(entry))
     handle_skipped(forwarder_.take_skipped(entry.term, *id));
   if (const auto request = forwarder_.take_applied(entry.term, *id)) {
+    held_replies_.remove(*id);
     executed_.add(request->origin);
     context_.outbox.reply(request->origin, std::move(result), entry.index);
   }
@@ -404,6 +431,7 @@ Instant Router::next_expiry_of_waiting() const {
 
 void Router::expire() {
   if (context_.now >= next_expiry_of_waiting()) expire_waiting();
+  release_replies(context_.now);
   handle_lost_replies(forwarder_.take_expired_sent(context_.timeouts.cutoff(context_.now)));
   executed_.prune(context_.now);
 }
@@ -416,7 +444,7 @@ Instant Router::next_deadline() const {
     queued = std::min(queued, backoff_until_);
   }
   const Instant sent = context_.timeouts.extended(forwarder_.next_reply_deadline());
-  return std::min({queued, sent, former_leader_deadline_});
+  return std::min({queued, sent, former_leader_deadline_, held_replies_.next_deadline()});
 }
 
 }  // namespace kvcluster::replica

@@ -5,7 +5,6 @@
 // refused.
 #pragma once
 
-#include <chrono>
 #include <cstddef>
 #include <cstdint>
 #include <utility>
@@ -13,13 +12,11 @@
 
 #include "replica/context.hpp"
 #include "replica/writes/forwarder.hpp"
+#include "replica/writes/held_replies.hpp"
 #include "replica/writes/last_commands.hpp"
 #include "replica/writes/queued_write.hpp"
 
 namespace kvcluster::replica {
-
-// A reply that is delayed for at most this time is never withheld because of a TTL.
-inline constexpr Duration kMaxReplyDelay = std::chrono::seconds(1);
 
 class Router {
  public:
@@ -43,7 +40,7 @@ class Router {
   }
   void on_not_sent(NodeId to, std::uint64_t forward_id);
   void on_peer_lost(NodeId peer) { handle_lost_replies(forwarder_.take_sent_to(peer)); }
-  void on_snapshot_installed() { handle_lost_replies(forwarder_.on_snapshot_installed()); }
+  void on_snapshot_installed();
   void on_role_changed();
   // On a leader, returns the queued writes of `peer` to it.
   void decline(NodeId peer);
@@ -79,7 +76,9 @@ class Router {
   void requeue(QueuedWrite request);
   [[nodiscard]] Instant extended_if_led(Instant deadline) const;
   [[nodiscard]] bool check_overdue(QueuedWrite& write) const;
-  [[nodiscard]] bool may_be_outdated(NodeId from, const ForwardReply& reply) const;
+  [[nodiscard]] bool may_be_outdated(Instant delayed_since) const;
+  void release_replies(Instant due_by);
+  void handle_reply(NodeId from, const ForwardReply& reply);
   void drop_abandoned_pipelines();
   void expire_waiting();
   [[nodiscard]] Instant next_expiry_of_waiting() const;
@@ -88,6 +87,7 @@ class Router {
   LastCommands executed_;  // forwarded writes that were or may have been executed
   // Invariant: it holds writes from peers only while this node is the leader.
   Forwarder forwarder_;
+  HeldReplies held_replies_;
   // The writes that are not routed yet. Invariant: the writes of a connection are in order, and the
   // sequencer has started each local write.
   std::vector<QueuedWrite> arrived_;

@@ -8,5 +8,6 @@ kv_layer(sim
           resp/eviction.cpp resp/listeners.cpp resp/locks.cpp resp/pipelines.cpp resp/queues.cpp resp/revocations.cpp
           resp/expiry.cpp resp/hang_ups.cpp resp/jobs.cpp resp/transactions.cpp
           resp/availability.cpp resp/impatience.cpp resp/job_records.cpp resp/outages.cpp resp/write_order.cpp
+          resp/patience.cpp resp/push_order.cpp
   DEPENDS base raft kv replica node wire storage settings frontend disk check
   PRIVATE_DEPENDS fmt::fmt)

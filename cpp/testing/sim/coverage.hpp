@@ -89,6 +89,7 @@ namespace kvcluster::sim {
   X(SendBufferFull, "a slow client filled the node's send buffer")           \
   X(WriteAbandoned, "a client gave up on a write and hung up")               \
   X(WriteOvertook, "a write overtook within the guarantee's limits")         \
+  X(RepliedAfterAbsence, "a node that was away answered a write and closed") \
   X(ClosedAfterAbsence, "a node that was away closed its clients")           \
   X(ListenerNotified, "a listener received a change")                        \
   X(ListenerClosed, "a node without a leader closed a listener")             \
@@ -115,6 +116,7 @@ namespace kvcluster::sim {
   X(PeerRejected, "a node with a wiped disk was rejected")                   \
   X(GenesisAccepted, "an empty node accepted the genesis entry")             \
   X(FrameCorrupt, "a corrupted frame closed a connection")                   \
+  X(LinkReplaced, "a link switched to a new connection")                     \
   X(HalfOpen, "a half-open connection was replaced")                         \
   X(MemberAdded, "a node was added as a learner")                            \
   X(MemberLeft, "a removed member exited")                                   \

@@ -438,6 +438,11 @@ void Host::on_link_lost(std::uint8_t peer) {
   iterate();
 }
 
+void Host::on_link_replaced(std::uint8_t peer) {
+  peers_->link_replaced(now(), NodeId(peer));
+  iterate();
+}
+
 Status Host::on_hello(std::uint8_t peer, const replica::Hello& peer_hello) {
   const Error closed{ErrorCode::kClosed, "connection closed during the handshake"};
   if (!running_) return std::unexpected(closed);  // exited while closing the old connection

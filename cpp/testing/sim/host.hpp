@@ -222,6 +222,7 @@ class Host final : public PeerHandler,
   [[nodiscard]] replica::Hello hello_for(std::uint8_t peer) override;
   void on_link_up(std::uint8_t peer, const replica::Hello& peer_hello) override;
   void on_link_lost(std::uint8_t peer) override;
+  void on_link_replaced(std::uint8_t peer) override;
   void on_dial_failed(std::uint8_t peer) override {
     if (running_) peers_->probe().on_answer(NodeId(peer), /*has_other_cluster=*/false);
   }
@@ -276,6 +277,9 @@ class Host final : public PeerHandler,
   }
   [[nodiscard]] bool wants_reply(std::uint64_t request, bool is_optional) const override {
     return request >= kTypedClient || frontend_->clients().wants_reply(request, is_optional);
+  }
+  [[nodiscard]] bool has_tracking_clients() const override {
+    return frontend_->clients().has_tracking_clients();
   }
   void on_entries_applied() override { frontend_->clients().on_entries_applied(); }
   [[nodiscard]] bool has_blocked_clients() const override {

@@ -208,7 +208,15 @@ void Network::unblock(std::uint8_t from, std::uint8_t to, BlockMode mode) {
   Connection& link = connection(from, to);
   std::uint8_t& blocks = mode == BlockMode::kHold ? link.hold_blocks : link.drop_blocks;
   if (blocks > 0) --blocks;
-  if (!blocked(from, to)) deliver_held(from, to);
+  if (blocked(from, to)) return;
+  // The dialer's switch races with its retransmissions, which may still deliver the frames.
+  if (mode == BlockMode::kHold && !link.held.empty() && random_.chance(1, 3)) {
+    scheduler_.call_at(
+        scheduler_.now() + latency(from, to), from,
+        [=, this, generation = link.generation] { replace_link(from, to, generation); });
+    link.last_arrival = std::max(link.last_arrival, scheduler_.now() + 3 * latency(from, to));
+  }
+  deliver_held(from, to);
 }
 
 bool Network::is_isolated(std::uint8_t id) const {

@@ -33,6 +33,7 @@ class PeerHandler {
   // Called when the peer accepts this node's outbound connection.
   virtual void on_link_up(std::uint8_t peer, const replica::Hello& peer_hello) = 0;
   virtual void on_link_lost(std::uint8_t peer) = 0;
+  virtual void on_link_replaced(std::uint8_t /*peer*/) {}
   virtual void on_dial_failed(std::uint8_t /*peer*/) {}
   // Called for an inbound connection. Returns an error to reject it.
   [[nodiscard]] virtual Status on_hello(std::uint8_t peer, const replica::Hello& peer_hello) = 0;
@@ -155,6 +156,7 @@ class Network {
   void dial(std::uint8_t from, std::uint8_t to);
   void schedule_dial(std::uint8_t from, std::uint8_t to, Duration delay);
   void dial_failed(std::uint8_t from, std::uint8_t to, bool refused);
+  void start_keep_alive(std::uint8_t from, std::uint8_t to);
   void keep_alive(const Event& event);
   void handle_hello(std::uint8_t from, std::uint8_t to);
   void handle_hello_reply(std::uint8_t from, std::uint8_t to);
@@ -164,6 +166,9 @@ class Network {
   void reset_dialer(std::uint8_t from, std::uint8_t to);
   void reset_acceptor(std::uint8_t from, std::uint8_t to);
   void deliver_held(std::uint8_t from, std::uint8_t to);
+  // Switches to a new connection, as net::PeerLink does after a packet loss.
+  void replace_link(std::uint8_t from, std::uint8_t to, std::uint32_t generation);
+  void accept_replacement(std::uint8_t from, std::uint8_t to, std::uint32_t generation);
 
   const Profile& profile_;
   Random random_;

@@ -56,6 +56,14 @@ void Network::on_event(const Event& event) {
   }
 }
 
+void Network::start_keep_alive(std::uint8_t from, std::uint8_t to) {
+  scheduler_.after(kKeepAliveInterval, {.at = {},
+                                        .kind = EventKind::kKeepAlive,
+                                        .node = from,
+                                        .peer = to,
+                                        .generation = connection(from, to).generation});
+}
+
 // Models TCP keepalive, which lets an idle endpoint detect a half-open connection.
 void Network::keep_alive(const Event& event) {
   const Connection& link = connection(event.node, event.peer);
@@ -150,6 +158,34 @@ void Network::handle_hello(std::uint8_t from, std::uint8_t to) {
   scheduler_.after(latency(to, from), event);
 }
 
+void Network::replace_link(std::uint8_t from, std::uint8_t to, std::uint32_t generation) {
+  Connection& link = connection(from, to);
+  const bool is_reachable = !blocked(from, to) && !blocked(to, from) && nodes_[to]->process_up();
+  if (!link.up || link.generation != generation || link.inbound != generation || !is_reachable)
+    return;
+  coverage_.hit(Path::kLinkReplaced);
+  link.hello = nodes_[from]->hello_for(to);
+  // Later frames wait for the handshake.
+  link.last_arrival = scheduler_.now() + latency(from, to);
+  scheduler_.call_at(link.last_arrival, to,
+                     [=, this, next = ++link.generation] { accept_replacement(from, to, next); });
+  nodes_[from]->on_link_replaced(to);
+}
+
+void Network::accept_replacement(std::uint8_t from, std::uint8_t to, std::uint32_t generation) {
+  Connection& link = connection(from, to);
+  if (link.generation != generation) return;
+  const bool is_same_process =
+      nodes_[to]->process_up() && nodes_[to]->hello_for(members_[from]).run_id == link.reply.run_id;
+  if (!is_same_process || !nodes_[to]->on_hello(members_[from], link.hello)) {
+    reset_acceptor(from, to);
+    return reset_dialer(from, to);
+  }
+  link.inbound = generation;
+  close_duplicate_inbound(from, to);
+  start_keep_alive(from, to);
+}
+
 // A node keeps only the most recently accepted connection from each member.
 void Network::close_duplicate_inbound(std::uint8_t from, std::uint8_t to) {
   for (std::uint8_t other = 1; other < kMaxNodes; ++other) {
@@ -170,12 +206,7 @@ void Network::handle_hello_reply(std::uint8_t from, std::uint8_t to) {
   link.up = true;
   link.backoff = kMinBackoff;
   link.last_arrival = {};
-  Event probe;
-  probe.kind = EventKind::kKeepAlive;
-  probe.node = from;
-  probe.peer = to;
-  probe.generation = link.generation;
-  scheduler_.after(kKeepAliveInterval, probe);
+  start_keep_alive(from, to);
   nodes_[from]->on_link_up(to, link.reply);
 }
 

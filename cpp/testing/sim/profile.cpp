@@ -169,9 +169,10 @@ void randomize_eviction(Random random, Profile& profile) {
 void randomize_outages(Random random, Profile& profile) {
   if (profile.initial_members < 3 || profile.clone_interval != Duration{}) return;
   profile.outages = random.chance(1, 3);
-  // A node with a short wait closes its clients before a long absence has ended.
-  if (profile.outages && random.chance(1, 2))
-    profile.replica.leader_wait = milliseconds(random.between(4000, 10'000));
+  // With short waits, a node closes its clients before a long absence has ended.
+  if (!profile.outages || !random.chance(1, 2)) return;
+  profile.replica.leader_wait = milliseconds(random.between(4000, 10'000));
+  if (random.chance(2, 3)) profile.replica.request_timeout = profile.replica.leader_wait;
 }
 
 void randomize_initial_state(Random random, Profile& profile) {

@@ -28,7 +28,8 @@ foreach(mutant IN ITEMS
         ChangedKeyEvicted ReadFindsDueKey ReadIndexWithoutTime SecondClusterServes
         MajorityForms FollowerReadBeforeNoop ClientsStay
         SubscribeGetsLoading AbandonedWriteRuns UnreadInputRuns StaleForwardAccepted AbsenceIgnored
-        OutageConfirmsPop ConfirmationWithoutMajority)
+        OutageConfirmsPop ConfirmationWithoutMajority ReplyBeforeApply ReplyBeforeInvalidation
+        UnsubscribeBeforeCatchUp)
   add_test(NAME Mutants.SimulatorFinds${mutant}
            COMMAND kv_sim_mutants --first 1 --seeds 100 --seconds 60 --jobs 2 ${mutant})
   set_tests_properties(Mutants.SimulatorFinds${mutant}

@@ -24,6 +24,8 @@ class TestSocket final : public Socket {
   [[nodiscard]] std::string source() const override { return client_.source; }
   [[nodiscard]] wire::OutputBuffer& output() override { return client_.output; }
   void schedule_flush() override { client_.is_flush_due = true; }
+  void schedule_early_flush() override { client_.is_flush_due = client_.was_flushed_early = true; }
+  [[nodiscard]] bool has_unused_input() const override { return !client_.input.empty(); }
   [[nodiscard]] bool has_hung_up() const override { return client_.has_hung_up; }
   [[nodiscard]] Duration age() const override { return client_.age; }
   void close_after_flush() override { client_.is_closing = client_.is_flush_due = true; }
@@ -183,6 +185,11 @@ void ClientsTest::release() {
   run();
 }
 
+void ClientsTest::release_one() {
+  execute(held.at(0));
+  held.pop_front();
+}
+
 void ClientsTest::complete(Outcome outcome, kv::Reply reply) {
   clients.complete(
       {.id = held.at(0).id, .outcome = outcome, .index = {}, .reply = std::move(reply)});
@@ -198,16 +205,20 @@ void ClientsTest::publish(Bytes channel, Bytes message) {
 void ClientsTest::execute(const Request& request) {
   Bytes encoded = request.encoded;
   if (!request.is_write)
-    return clients.complete(
-        {.id = request.id, .index = {}, .reply = state.read(encoded, 0, {}, &scripts_)});
+    return clients.complete({.id = request.id,
+                             .index = {},
+                             .reply = state.read(encoded, 0, {}, &scripts_),
+                             .applied = state.applied()});
   if (kv::needs_dry_run(encoded))
     encoded =
         state.dry_run(&scripts_).evaluate({.request = request.encoded}, options.limits).request;
   Bytes payload;
   kv::StateMachine::encode_entry(view.wall(), encoded, payload);
   const Index index = state.applied().next();
-  clients.complete(
-      {.id = request.id, .index = index, .reply = state.apply({index, Term(1)}, payload)});
+  clients.complete({.id = request.id,
+                    .index = index,
+                    .reply = state.apply({index, Term(1)}, payload),
+                    .applied = index});
   clients.on_entries_applied();
   clients.notify(std::exchange(events_, {}));
 }

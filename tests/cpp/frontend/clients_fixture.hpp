@@ -35,6 +35,7 @@ struct TestClient {
   Duration idle_timeout{};
   bool is_input_due = false;
   bool is_flush_due = false;
+  bool was_flushed_early = false;
   bool is_closing = false;
 };
 
@@ -78,6 +79,8 @@ class ClientsTest : public ::testing::Test, node::EventLog, kv::ChangeObserver {
   void advance(Duration time);
   // Executes the held requests, and holds no further ones.
   void release();
+  // Executes only the oldest held request.
+  void release_one();
   // Completes the oldest held request without executing it.
   void complete(Outcome outcome, kv::Reply reply = {});
   // Passes a message to the subscribers, as if a new entry had published it.

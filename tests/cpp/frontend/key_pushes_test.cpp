@@ -62,6 +62,60 @@ TEST_F(KeyPushes, WatchingAndTrackingAreIndependent) {
   EXPECT_EQ(replies(client), "[invalidate [k]]");
 }
 
+TEST_F(KeyPushes, OwnInvalidationFollowsTheReplyAlthoughLaterRepliesArePending) {
+  TestClient& client = listen("CLIENT TRACKING ON; GET k");
+  holds_requests = true;
+  EXPECT_EQ(call(client, "SET k v; ECHO next; INCR other"), "");
+  release_one();
+  EXPECT_EQ(replies(client), "OK [invalidate [k]] next");
+}
+
+TEST_F(KeyPushes, ReadFollowsEarlierInvalidationsAndKeepsItsKeyTracked) {
+  TestClient& client = listen("CLIENT TRACKING ON; GET k");
+  holds_requests = true;
+  EXPECT_EQ(call(client, "GET k"), "");
+  change("k");
+  release();
+  EXPECT_EQ(replies(client), "[invalidate [k]] nil");
+  change("k");
+  EXPECT_EQ(replies(client), "[invalidate [k]]");
+}
+
+TEST_F(KeyPushes, OtherConnectionsGetTheirInvalidationsFirst) {
+  TestClient& other = listen("CLIENT TRACKING ON; GET k");
+  TestClient& target = listen("PING");
+  TestClient& unaffected = listen("CLIENT TRACKING ON; GET other");
+  TestClient& writer = listen("CLIENT TRACKING ON; GET k");
+  listen("CLIENT TRACKING ON REDIRECT " + call(target, "CLIENT ID") + "; GET k");
+  EXPECT_EQ(call(writer, "SET k v"), "OK [invalidate [k]]");
+  EXPECT_TRUE(other.was_flushed_early && target.was_flushed_early);
+  EXPECT_FALSE(writer.was_flushed_early || unaffected.was_flushed_early);
+}
+
+TEST_F(KeyPushes, NodeKnowsWhetherItHasTrackingClients) {
+  listen("KV.WATCH k");
+  for (const char* end : {"CLIENT TRACKING OFF", "RESET", "QUIT"}) {
+    EXPECT_FALSE(clients.has_tracking_clients());
+    TestClient& client = listen("CLIENT TRACKING ON");
+    EXPECT_TRUE(clients.has_tracking_clients());
+    call(client, end);
+    EXPECT_FALSE(clients.has_tracking_clients()) << end;
+  }
+}
+
+TEST_F(KeyPushes, SubscriptionEndsAfterEarlierMessagesEvenWithoutALeader) {
+  for (const char* end : {"UNSUBSCRIBE", "PUNSUBSCRIBE", "SUNSUBSCRIBE", "RESET"}) {
+    TestClient& client = listen("SUBSCRIBE c");
+    holds_requests = true;
+    EXPECT_EQ(call(client, end), "");
+    EXPECT_EQ(clients.client_wait(client.id), replica::ClientWait::kElection);
+    publish("c", "m");
+    complete(Outcome::kNoLeader);
+    release();
+    EXPECT_THAT(replies(client), ::testing::ContainsRegex("^.message c m. (.[ps]?unsub|RESET)"));
+  }
+}
+
 TEST_F(KeyPushes, ChangesWaitInTheHistoryForASlowWatcher) {
   TestClient& client = listen("KV.WATCH k");
   client.reads = false;

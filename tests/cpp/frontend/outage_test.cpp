@@ -26,6 +26,9 @@ class Outage : public ClientsTest {
     client.input.append(command).push_back('\n');
     client.is_input_due = true;
   }
+  [[nodiscard]] bool has_reported_a_drop() const {
+    return std::ranges::any_of(log, [](BytesView line) { return line.starts_with("dropped"); });
+  }
 };
 
 TEST_F(Outage, UnreadInputRunsUnlessItsClientHasHungUp) {
@@ -37,6 +40,7 @@ TEST_F(Outage, UnreadInputRunsUnlessItsClientHasHungUp) {
   pause();
   EXPECT_EQ(call("GET k"), "b");
   EXPECT_TRUE(waiting.is_open);
+  EXPECT_TRUE(has_reported_a_drop());
 }
 
 TEST_F(Outage, HangUpInTheAcceptQueueCountsOnlyIfItIsOld) {
@@ -46,6 +50,17 @@ TEST_F(Outage, HangUpInTheAcceptQueueCountsOnlyIfItIsOld) {
   send(accept_queued(seconds(2), /*has_hung_up=*/false), "APPEND k b");
   send(accept_queued(milliseconds(50), /*has_hung_up=*/true), "APPEND k c");
   EXPECT_EQ(call("GET k"), "bc");
+  EXPECT_TRUE(has_reported_a_drop());
+}
+
+TEST_F(Outage, ClosingIdleConnectionsReportsNoDrop) {
+  connect_with("SET k v").has_hung_up = true;
+  connect_with("SET k v");
+  be_away();
+  accept_queued(seconds(2), /*has_hung_up=*/true);
+  run();
+  EXPECT_EQ(std::ranges::count_if(all_clients, &TestClient::is_open), 0);
+  EXPECT_FALSE(has_reported_a_drop());
 }
 
 TEST_F(Outage, LongAbsenceClosesOldConnectionsWithoutRunningTheirInput) {
@@ -59,6 +74,7 @@ TEST_F(Outage, LongAbsenceClosesOldConnectionsWithoutRunningTheirInput) {
   EXPECT_EQ(call("GET k"), "d");
   EXPECT_FALSE(idle.is_open);
   EXPECT_EQ(std::ranges::count_if(all_clients, &TestClient::is_open), 1);
+  EXPECT_TRUE(has_reported_a_drop());
 }
 
 // A client that does not read, or that has vanished, keeps its socket open.
@@ -70,9 +86,51 @@ TEST_F(Outage, LongAbsenceAbandonsPendingWritesAtOnce) {
   run();
   EXPECT_EQ(clients.client_wait(client.id), replica::ClientWait::kHungUp);
   client.reads = true;
-  release();
+  complete(Outcome::kNoLeader);
   EXPECT_EQ(replies(client), "");
   EXPECT_FALSE(client.is_open);
+  EXPECT_TRUE(has_reported_a_drop());
+}
+
+TEST_F(Outage, LongAbsenceAnswersCommittedWritesUpToTheFirstFailure) {
+  holds_requests = true;
+  TestClient& client = connect_with("INCR k; GET k; INCR k; INCR k; GET k");
+  be_away();
+  EXPECT_EQ(call(client, "ECHO unread"), "");
+  advance(milliseconds(1));
+  EXPECT_EQ(call("ECHO new"), "new");
+  for (int i = 0; i < 3; ++i) release_one();
+  EXPECT_EQ(replies(client), "1 1 2");
+  EXPECT_TRUE(client.is_open);
+  complete(Outcome::kNoLeader);
+  EXPECT_EQ(replies(client), "");
+  EXPECT_FALSE(client.is_open);
+}
+
+TEST_F(Outage, WaitForRepliesAfterALongAbsenceIsBounded) {
+  holds_requests = true;
+  TestClient& client = connect_with("INCR k");
+  be_away();
+  run();
+  advance(milliseconds(1900));
+  EXPECT_TRUE(client.is_open);
+  advance(milliseconds(100));
+  EXPECT_EQ(replies(client), "");
+  EXPECT_FALSE(client.is_open);
+}
+
+TEST_F(Outage, LongAbsenceReturnsABlockingPopButAnswersAMove) {
+  call("RPUSH jobs x y z");
+  holds_requests = true;
+  TestClient& popper = connect_with("INCR k; BLPOP jobs 0");
+  TestClient& mover = connect_with("BLMOVE jobs mine RIGHT LEFT 0");
+  be_away();
+  release();
+  EXPECT_EQ(replies(popper), "1");
+  EXPECT_EQ(replies(mover), "z");
+  EXPECT_FALSE(popper.is_open || mover.is_open);
+  advance(PopLedger::kConfirmDelay);
+  EXPECT_EQ(call("LRANGE jobs 0 -1"), "[x y]");
 }
 
 TEST_F(Outage, ListenerOutlastsALongAbsenceUntilItsFirstWrite) {
@@ -87,6 +145,29 @@ TEST_F(Outage, ListenerOutlastsALongAbsenceUntilItsFirstWrite) {
     EXPECT_FALSE(listener.is_open) << listen;
     EXPECT_EQ(call("GET k"), "v") << listen;
   }
+  EXPECT_TRUE(has_reported_a_drop());
+}
+
+TEST_F(Outage, CacheIsEmptiedBeforeTheLastRepliesOfItsConnection) {
+  TestClient& client = connect_with("HELLO 3; CLIENT TRACKING ON; SET k v; GET k");
+  holds_requests = true;
+  call(client, "EXISTS other");
+  be_away();
+  release();
+  EXPECT_EQ(replies(client), "[invalidate nil] 0");
+}
+
+TEST_F(Outage, PopThatOutlastsTheGraceOfAStoppingNodeIsReturned) {
+  call("RPUSH jobs x");
+  holds_requests = true;
+  TestClient& worker = connect_with("BLPOP jobs 0");
+  EXPECT_TRUE(clients.stop_reading());
+  advance(seconds(2));
+  EXPECT_FALSE(clients.stop_reading());
+  release();
+  advance(PopLedger::kConfirmDelay);
+  EXPECT_EQ(replies(worker), "");
+  EXPECT_EQ(call("LRANGE jobs 0 -1"), "[x]");
 }
 
 // The worker has just received a job, and the requests of the node are held.

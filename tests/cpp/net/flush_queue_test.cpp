@@ -3,6 +3,7 @@
 #include <gtest/gtest.h>
 
 #include <deque>
+#include <string>
 
 namespace kvcluster::net {
 namespace {
@@ -30,6 +31,30 @@ TEST(FlushQueueTest, LongFlushReportsProgressAndFlushesWhatTheReportSchedules) {
   EXPECT_EQ(reports, 3);
   EXPECT_EQ(peer.flushes, 1);
   for (const FlushCounter& client : clients) EXPECT_EQ(client.flushes, 1);
+}
+
+TEST(FlushQueueTest, EarlyFlushPrecedesThoseThatWereScheduledBefore) {
+  struct Recorder final : Flushable {
+    Recorder(FlushQueue& queue, std::string& order_in, char name_in)
+        : Flushable(queue), order(order_in), name(name_in) {}
+    using Flushable::schedule_early_flush;
+    using Flushable::schedule_flush;
+    void flush() override { order += name; }
+
+    std::string& order;
+    char name;
+  };
+  FlushQueue flush_queue;
+  std::string order;
+  Recorder a(flush_queue, order, 'a');
+  Recorder b(flush_queue, order, 'b');
+  for (Recorder* const early : {&b, &a}) {
+    a.schedule_flush();
+    b.schedule_flush();
+    early->schedule_early_flush();
+    flush_queue.flush();
+  }
+  EXPECT_EQ(order, "baab");
 }
 
 }  // namespace

@@ -3,6 +3,7 @@
 
 #include <gtest/gtest.h>
 
+#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -42,6 +43,7 @@ struct Node final : InboundLinkHandler, PeerLinkHandler {
     options.port = port;
     ListenerHandlers handlers;
     handlers.peer = [this](Incoming incoming) {
+      on_incoming(incoming.stream.socket());
       inbound_links.push_back(
           InboundLink::start(std::move(incoming), *this, {NodeId(id), hello_timeout}));
     };
@@ -67,7 +69,9 @@ struct Node final : InboundLinkHandler, PeerLinkHandler {
   Result<replica::Hello> on_hello(InboundLink& /*inbound*/, const replica::Hello& remote) override {
     hellos.push_back(remote);
     if (refusal) return kvcluster::fail(ErrorCode::kWrongIdentity, *refusal);
-    return hello(reply_id.value_or(id), remote.from.value());
+    replica::Hello reply = hello(reply_id.value_or(id), remote.from.value());
+    reply.run_id = run_id;
+    return reply;
   }
   void on_messages(InboundLink& /*inbound*/, std::vector<PeerMessage> messages) override {
     ++frames;
@@ -87,12 +91,16 @@ struct Node final : InboundLinkHandler, PeerLinkHandler {
   void on_link_lost(PeerLink& /*link*/, const std::string& reason) override {
     loss_reasons.push_back(reason);
   }
+  void on_link_replaced(PeerLink& /*link*/) override { on_replaced(); }
   void on_link_refused(PeerLink& /*link*/, const Error& reason) override {
     refusals.push_back(reason.context);
   }
 
   Loop& loop;
   std::uint64_t id;
+  std::uint64_t run_id = 0;
+  std::function<void(asio::ip::tcp::socket&)> on_incoming = [](auto&) {};
+  std::function<void()> on_replaced = [] { ADD_FAILURE() << "the link has switched"; };
   Duration hello_timeout = std::chrono::seconds(2);
   std::optional<std::string> refusal;
   std::optional<std::uint64_t> reply_id;

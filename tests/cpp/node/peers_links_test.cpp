@@ -34,6 +34,23 @@ TEST_F(PeersTest, NewInboundLinkReplacesOld) {
               ElementsAre("introduced 2", "lost 2: the peer has reconnected", "introduced 2"));
 }
 
+TEST_F(PeersTest, SwitchOfEitherLinkIsNotALostLeader) {
+  cluster.make_leader(2);
+  join();
+  connect(hello(2, make_id(1)));
+  peers->link_replaced(now(), NodeId(2));
+  EXPECT_THAT(peers->take_lost(), ElementsAre(NodeId(2)));
+  ASSERT_TRUE(peers->inbound_up(now(), hello(2, make_id(1))));
+  EXPECT_THAT(peers->take_lost(), IsEmpty());
+  EXPECT_EQ(std::ranges::count(events, "introduced 2"), 3);
+  EXPECT_EQ(cluster.at(1).core().leader(), NodeId(2));
+
+  replica::Hello restarted = hello(2, make_id(1));
+  restarted.run_id = 1;
+  ASSERT_TRUE(peers->inbound_up(now(), restarted));
+  EXPECT_EQ(cluster.at(1).core().leader(), kNoNode);
+}
+
 // Models a cloned machine, or a second process started from a copy of the data directory.
 TEST_F(PeersTest, PrefersProcessAtMemberAddressOverClone) {
   join();

@@ -12,6 +12,7 @@ kv_test(replica
     forwarder_test.cpp
     hash_under_load_test.cpp
     health_test.cpp
+    held_replies_test.cpp
     in_doubt_test.cpp
     invalid_message_test.cpp
     last_commands_test.cpp

@@ -260,5 +260,25 @@ TEST(LaggingFollower, WriteStallDoesNotExtendReadsDuringSnapshot) {
   EXPECT_EQ(cluster.completions.at(read).outcome, Completion::Outcome::kRefused);
 }
 
+TEST(BriefRead, WaitsForOneElectionInAllWhetherTheNodeLagsOrHasNoLeader) {
+  ReplicaCluster cluster;
+  cluster.make_leader(1);
+  const auto has_failed_after_ms = [&](std::int64_t ms) {
+    const std::uint64_t id = cluster.submit(2, {"GET", "k"});
+    cluster.mark_last_brief(2);
+    cluster.iterate(2);
+    cluster.run_ms(ms);
+    return cluster.completions.contains(id) &&
+           cluster.completions[id].outcome != Completion::Outcome::kReplied;
+  };
+  cluster.hold_apply(2);
+  cluster.call(1, {"SET", "k", "v"});
+  EXPECT_FALSE(has_failed_after_ms(500));
+  EXPECT_TRUE(has_failed_after_ms(700));
+  cluster.isolate(2);
+  cluster.run_ms(1000);
+  EXPECT_TRUE(has_failed_after_ms(0));
+}
+
 }  // namespace
 }  // namespace kvcluster::replica

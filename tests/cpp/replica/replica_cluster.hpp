@@ -127,6 +127,7 @@ class ReplicaCluster {
     batch.commit(++last_request_, /*connection=*/1, mode);
     return last_request_;
   }
+  void mark_last_brief(std::uint64_t node) { nodes_.at(node).batch.mark_last_brief(); }
   // Submits a command and runs until it completes.
   Completion call(std::uint64_t node, const std::vector<std::string>& command) {
     const std::uint64_t id = submit(node, command);
@@ -169,6 +170,7 @@ class ReplicaCluster {
     options.has_unread_replies = [this](std::uint64_t client) {
       return slow_clients.contains(client);
     };
+    options.has_tracking_clients = [this] { return has_tracking_clients; };
     options.clock = [this, id, time = Instant{}]() mutable { return time += clock_steps[id]; };
     options.client_wait = [this](std::uint64_t client) {
       return client_waits.contains(client) ? client_waits[client] : ClientWait::kElection;
@@ -235,6 +237,7 @@ class ReplicaCluster {
   void release_apply(std::uint64_t id) { held_applies_.erase(id); }
   bool writes_must_wait = false;  // on all nodes
   bool apply_must_wait = false;
+  bool has_tracking_clients = false;
   std::map<std::uint64_t, std::uint64_t> page_faults;  // by node, until it has noticed them
 
   // Makes every attempt by `id` to send a forwarded command fail.

@@ -48,6 +48,8 @@ std::string_view to_string(Check check) {
       return "wake-ups";
     case Check::kListeners:
       return "listeners";
+    case Check::kPushOrder:
+      return "order of pushes";
     case Check::kRedelivery:
       return "redelivery";
     case Check::kHangUps:

@@ -48,30 +48,31 @@ enum class Check : std::uint8_t {
   kMessages,            // published messages arrive once, in the same order on all nodes
   kWakeUps,             // no client stays blocked on a list that has an element
   kListeners,           // a listener receives every change from its start on, or is closed
-  kRedelivery,          // no job is lost, and one is repeated only if its confirmation is lost
-  kHangUps,             // the commands of a client are run even if it hangs up
-  kAbandonedWrites,     // a write that its client gave up on does not overtake a later one
-  kAvailability,        // a node closes its Redis clients if it cannot serve, and not without cause
-  kLocks,               // two clients never hold one lock within its TTL
-  kWatch,               // EXEC aborts if and only if a watched key changed
-  kConnectionState,     // a transaction leaves its connection in the state that Redis would
-  kPermissions,         // a command fails after a revocation, and never because of a grant
-  kResend,              // a pipeline that receives LOADING can be resent without repeating a write
-  kRecovery,            // a node can restart after any crash
-  kWipedNodeRejected,   // a member with a wiped disk does not participate
-  kOneCluster,          // nodes that list each other never belong to different clusters
-  kLiveness,            // a healed quorum elects a leader and commits in bounded time
-  kConvergence,         // the nodes of a healed quorum reach the same state
-  kStableTerm,          // a healed quorum holds no unnecessary elections
-  kResourceRelease,     // log space and memory are released, and checkpoints complete
-  kTime,                // keys never expire early (time_check.hpp)
-  kExpiry,              // a read finds a key until its deadline, and never after it
-  kFalseAlarm,          // no node reports a fault that did not occur
-  kRepair,              // corrupt nodes are repaired in bounded time once faults stop
-  kUniqueProcess,       // only one process participates per member, even if it is cloned
-  kQuota,               // full disks accept deletes, and then writes again
-  kEviction,            // eviction keeps the data below the quota, and follows its policy
-  kAssertion,           // no internal assertion fails
+  kPushOrder,          // a reply does not overtake the messages and invalidations of earlier writes
+  kRedelivery,         // no job is lost, and one is repeated only if its confirmation is lost
+  kHangUps,            // the commands of a client are run even if it hangs up
+  kAbandonedWrites,    // a write that its client gave up on does not overtake a later one
+  kAvailability,       // a node closes its Redis clients if it cannot serve, and not without cause
+  kLocks,              // two clients never hold one lock within its TTL
+  kWatch,              // EXEC aborts if and only if a watched key changed
+  kConnectionState,    // a transaction leaves its connection in the state that Redis would
+  kPermissions,        // a command fails after a revocation, and never because of a grant
+  kResend,             // a pipeline that receives LOADING can be resent without repeating a write
+  kRecovery,           // a node can restart after any crash
+  kWipedNodeRejected,  // a member with a wiped disk does not participate
+  kOneCluster,         // nodes that list each other never belong to different clusters
+  kLiveness,           // a healed quorum elects a leader and commits in bounded time
+  kConvergence,        // the nodes of a healed quorum reach the same state
+  kStableTerm,         // a healed quorum holds no unnecessary elections
+  kResourceRelease,    // log space and memory are released, and checkpoints complete
+  kTime,               // keys never expire early (time_check.hpp)
+  kExpiry,             // a read finds a key until its deadline, and never after it
+  kFalseAlarm,         // no node reports a fault that did not occur
+  kRepair,             // corrupt nodes are repaired in bounded time once faults stop
+  kUniqueProcess,      // only one process participates per member, even if it is cloned
+  kQuota,              // full disks accept deletes, and then writes again
+  kEviction,           // eviction keeps the data below the quota, and follows its policy
+  kAssertion,          // no internal assertion fails
 };
 [[nodiscard]] std::string_view to_string(Check check);
 

@@ -22,6 +22,9 @@ class ClientStream::NodeEnd final : public frontend::Socket {
     if (!std::exchange(stream_->flush_scheduled_, true))
       stream_->host_.frontend().schedule_flush(stream_);
   }
+  // Each stream has its own latency, so the order of the flushes has no effect.
+  void schedule_early_flush() override { schedule_flush(); }
+  [[nodiscard]] bool has_unused_input() const override { return !stream_->input_.empty(); }
   [[nodiscard]] bool has_hung_up() const override { return stream_->has_hung_up(); }
   [[nodiscard]] Duration age() const override {
     const Host& host = stream_->host_;

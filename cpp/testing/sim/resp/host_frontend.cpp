@@ -41,6 +41,8 @@ std::vector<replica::Outgoing> HostFrontend::poll() {
   World& world = host_.world_;
   observe_availability(world.scheduler.now());
   if (!is_leader()) elected_at_ = world.scheduler.now();
+  if (host_.is_serving() && host_.replica().core().is_receiving_snapshot())
+    snapshot_seen_at_ = world.scheduler.now();
   const auto is_self = [this](NodeId voter) { return voter == options_.id; };
   const bool leads_alone =
       is_leader() && raft::quorum_value(host_.replica().core().configuration(), is_self);

@@ -34,6 +34,8 @@ class HostFrontend final : frontend::LocalNode {
   [[nodiscard]] bool has_refused(std::uint64_t connection, Instant since) const {
     return failed_connections_.contains(connection) || refused_at_ >= since;
   }
+  // The last iteration in which the node was receiving a snapshot.
+  [[nodiscard]] Instant snapshot_seen_at() const { return snapshot_seen_at_; }
   // The last iteration in which the node did not lead.
   [[nodiscard]] Instant elected_at() const { return elected_at_; }
 
@@ -74,6 +76,7 @@ class HostFrontend final : frontend::LocalNode {
   Instant doubted_at_{};  // the last time at which the node may have been unable to serve
   Instant refused_at_{};
   Instant elected_at_{};
+  Instant snapshot_seen_at_{};
   std::set<std::uint64_t> failed_connections_;
   std::vector<std::shared_ptr<ClientStream>> unflushed_;
   frontend::Clients clients_;

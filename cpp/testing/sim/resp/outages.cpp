@@ -5,12 +5,6 @@
 #include <utility>
 
 namespace kvcluster::sim {
-namespace {
-
-// The time in which a node learns of an outage that has ended: a round trip on the slowest link.
-constexpr Duration kLearningTime = std::chrono::seconds(1);
-
-}  // namespace
 
 void Outages::on_message(std::uint8_t leader, const raft::Configuration& members,
                          std::uint8_t member, Instant now) {

@@ -18,6 +18,8 @@ class Outages {
  public:
   // A longer silence is an outage, in which the node drops the writes of clients that hang up.
   static constexpr Duration kMinOutage = std::chrono::milliseconds(500);
+  // The time in which a node learns of an outage that has ended: a round trip on the slowest link.
+  static constexpr Duration kLearningTime = std::chrono::seconds(1);
 
   struct Silence {
     Instant begin;

@@ -39,6 +39,10 @@ void RespWorkloads::begin() {
     start(2, &RespWorkloads::announce);
     start(3, &RespWorkloads::subscribe);
     start(1, &RespWorkloads::cache);
+    for (const auto workload : {&RespWorkloads::read_through_cache, &RespWorkloads::unsubscribe}) {
+      RespClient& listener = new_client();
+      tasks_.push_back((this->*workload)(listener, new_client()));
+    }
   }
   if (profile.eviction)
     start(1, profile.cache_reads ? &RespWorkloads::read_cache : &RespWorkloads::fill_cache);
@@ -56,6 +60,7 @@ void RespWorkloads::begin() {
   for (const auto& host : std::span(hosts_).subspan(1)) {
     tasks_.push_back(measure_absences(new_client(), *host));
     tasks_.push_back(stay_connected(new_client(), *host));
+    tasks_.push_back(write_patiently(new_client(), *host));
     if (profile.queues && !profile.redelivery) continue;  // the producer turns redelivery off
     RespClient& consumer = new_client();
     tasks_.push_back(record_jobs(consumer, new_client(), *host));

@@ -85,6 +85,8 @@ class RespWorkloads {
   Task write_impatiently(RespClient& client);
   [[nodiscard]] int send_ordered_writes(RespClient& client);
   Task measure_absences(RespClient& timer, const Host& host);
+  // patience.cpp
+  Task write_patiently(RespClient& client, Host& host);
   // availability.cpp
   Task probe_node(RespClient& client);
   Task stay_connected(RespClient& client, Host& host);
@@ -96,6 +98,9 @@ class RespWorkloads {
   Task subscribe(RespClient& client);
   Task cache(RespClient& client);
   void check_has_leader(RespClient& client, Instant since) const;
+  // push_order.cpp
+  Task read_through_cache(RespClient& client, RespClient& writer);
+  Task unsubscribe(RespClient& client, RespClient& publisher);
   // eviction.cpp
   Task fill_cache(RespClient& client);
   Task read_cache(RespClient& client);
