@@ -144,7 +144,7 @@ void Connection::abort(CloseReason reason) {
 
 void Connection::drain(CloseReason reason) {
   if (mutated(Mutant::kCommittedReplyDropped)) return abort(reason);
-  if (is_abandoned()) return abort(reason);
+  if (ending_ > Ending::kDrained) return abort(reason);
   end(Ending::kDrained, reason);
 }
 

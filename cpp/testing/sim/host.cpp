@@ -439,6 +439,7 @@ void Host::on_link_lost(std::uint8_t peer) {
 }
 
 void Host::on_link_replaced(std::uint8_t peer) {
+  if (world_.trace.with_timeline()) trace_event("node", fmt::format("switched link to {}", peer));
   peers_->link_replaced(now(), NodeId(peer));
   iterate();
 }

@@ -99,6 +99,8 @@ TEST_F(Outage, LongAbsenceAnswersCommittedWritesUpToTheFirstFailure) {
   EXPECT_EQ(call(client, "ECHO unread"), "");
   advance(milliseconds(1));
   EXPECT_EQ(call("ECHO new"), "new");
+  view.service_state.on_long_absence(view.time, seconds(3));  // as a new leader reports it again
+  run();
   for (int i = 0; i < 3; ++i) release_one();
   EXPECT_EQ(replies(client), "1 1 2");
   EXPECT_TRUE(client.is_open);

@@ -114,9 +114,11 @@ void WriteOrder::check_lists(const Host& host) const {
       world_.invariants.report(
           Check::kAbandonedWrites, write.stream->host().id(),
           fmt::format("write {} followed write {}, although {}. It was sent at {} ms and abandoned "
-                      "at {} ms",
+                      "at {} ms. It was last forwarded at {} ms, and reached a leader at {} ms",
                       number, newest, *reason, to_millis(write.sent_at - kOrigin),
-                      to_millis(*write.abandoned_at - kOrigin)));
+                      to_millis(*write.abandoned_at - kOrigin),
+                      to_millis(write.forwarded_at.value_or(kOrigin) - kOrigin),
+                      to_millis(write.reached_leader_at - kOrigin)));
     }
   }
 }
