@@ -191,7 +191,8 @@ void Core::Impl::on(StorageFull event) {
 }
 
 void Core::Impl::maybe_auto_transfer() {
-  if (!ready() || in_auto_transfer_backoff()) return;
+  // A membership change waits for the transfer of an outgoing leader, which must not back off.
+  if (!ready() || (stays_voter(config.self) && in_auto_transfer_backoff())) return;
   NodeId best = kNoNode;
   for (const Progress& peer : followers()) {
     if (!is_preferred(peer)) continue;

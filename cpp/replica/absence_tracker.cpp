@@ -27,17 +27,23 @@ void AbsenceTracker::on_heard(NodeId peer, bool is_busy) {
     if (const auto found = members_.find(peer); found != members_.end())
       found->second.heard_until = until;
   } else if (peer == context_.core.leader() && !context_.core.is_stuck()) {
+    const Instant recent = context_.now - context_.service.limits.max_silence;
+    if (std::exchange(leader_heard_at_, context_.now) < recent) silence_ended_at_ = context_.now;
     // A follower whose disk hangs still hears the leader, but cannot follow it. The announcement of
     // a long request may arrive during an ordinary sync, and must then still extend the contact.
     const Index last_index = context_.core.last_index();
-    if (!is_busy && context_.core.durable_index() < std::min(must_sync_to_, last_index)) return;
+    const bool has_synced = context_.core.durable_index() >= std::min(must_sync_to_, last_index) &&
+                            !context_.outbox.holds_messages_of(must_sync_batch_);
+    if (!is_busy && !has_synced) return;
     must_sync_to_ = last_index;
+    must_sync_batch_ = context_.outbox.last_held_batch();
     context_.service.on_contact(until);
-    // A long request or a large frame holds back the reports. Just after an outage, the
-    // announcement may be old.
-    const Instant recent = context_.now - context_.service.limits.max_silence;
-    if (is_busy && served_until_ != 0 && !context_.service.may_be_overdue(recent, context_.now))
+    // A long request or a large frame holds back the reports. Just after a silence or an outage,
+    // the announcement may be old.
+    if (is_busy && served_until_ != 0 && silence_ended_at_ < recent &&
+        !context_.service.may_be_overdue(recent, context_.now)) {
       served_until_ = std::max(served_until_, timekeeper_.time(context_.now));
+    }
   }
 }
 

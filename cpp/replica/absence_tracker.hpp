@@ -77,6 +77,9 @@ class AbsenceTracker {
 
   WallMillis voters_served_until_ = 0;  // the highest value that a voter has sent
   Index must_sync_to_;                  // the end of the log at this node's last contact
+  std::uint64_t must_sync_batch_ = 0;   // the batch that its replies waited for at that time
+  Instant leader_heard_at_ = Instant::max();
+  Instant silence_ended_at_ = Instant::min();
 
   // Leader only.
   std::map<NodeId, Member> members_;

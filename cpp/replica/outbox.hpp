@@ -27,6 +27,14 @@ class Outbox {
   void add(raft::Effects& effects);
   // Releases the messages of all persist batches up to `sequence`.
   void on_persisted(std::uint64_t sequence);
+  // Returns the sequence number of the last batch whose messages are held, or 0.
+  [[nodiscard]] std::uint64_t last_held_batch() const {
+    return held_.empty() ? 0 : held_.back().first;
+  }
+  // Returns true if messages of a batch up to `sequence` are still held.
+  [[nodiscard]] bool holds_messages_of(std::uint64_t sequence) const {
+    return !held_.empty() && held_.front().first <= sequence;
+  }
 
   void send(NodeId to, PeerMessage message) { out_.messages.push_back({to, std::move(message)}); }
 

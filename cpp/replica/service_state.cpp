@@ -7,6 +7,7 @@ namespace kvcluster::replica {
 void ServiceState::set_has_leader(Instant now, bool has_leader) {
   if (has_leader == this->has_leader()) return;
   leader_lost_at_ = has_leader ? Instant::max() : now;
+  if (has_leader) leader_found_at_ = now;
   contact_until_ = std::min(contact_until_, now);
 }
 

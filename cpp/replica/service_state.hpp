@@ -42,6 +42,10 @@ class ServiceState {
 
   void set_has_leader(Instant now, bool has_leader);
   [[nodiscard]] bool has_leader() const { return leader_lost_at_ == Instant::max(); }
+  // Returns true if the node has had a leader without interruption since `time`.
+  [[nodiscard]] bool has_leader_since(Instant time) const {
+    return has_leader() && leader_found_at_ <= time;
+  }
   // The end of Options::election_wait for a request. Instant::max() while there is a leader.
   [[nodiscard]] Instant election_deadline(Instant arrival = {}) const {
     return has_leader() ? Instant::max()
@@ -88,6 +92,7 @@ class ServiceState {
 
  private:
   Instant leader_lost_at_{};  // Instant::max() while there is a leader
+  Instant leader_found_at_{};
   Instant contact_until_{};
   Instant checked_contact_{};  // contact_until_ at the last check()
   Instant checked_at_{};

@@ -236,7 +236,9 @@ Status Peers::inbound_up(Instant now, const replica::Hello& hello) {
     return std::unexpected(unknown_.refuse(now, hello.from));
   }
   KV_TRY(check_not_clone(*peer, hello));
-  const bool is_switch = peer->introduced && is_same_but_for_progress(hello, *peer->hello);
+  // A peer that discards its log for a second time sends the same Hello again.
+  const bool is_switch =
+      peer->introduced && !hello.log_lost && is_same_but_for_progress(hello, *peer->hello);
   KV_TRY(admit(now, *peer, hello));
   // This node's own messages are still on their way, and must not be sent again.
   if (is_switch) {

@@ -363,11 +363,16 @@ Instant Router::extended_if_led(Instant deadline) const {
 bool Router::check_overdue(QueuedWrite& write) const {
   const ServiceState& service = context_.service;
   const Duration max_silence = service.limits.max_silence;
+  // A long request does not explain the delay of a write that has also waited for an election.
+  const auto has_passed = [&](Instant deadline) {
+    const bool extend = service.has_leader_since(write.origin.arrived_at);
+    return (extend ? context_.timeouts.extended(deadline) : deadline) <= context_.now;
+  };
   write.is_overdue |= service.is_overdue(write.origin.arrived_at);
-  write.is_overdue |= extended_if_led(write.leader_deadline) <= context_.now;
+  write.is_overdue |= has_passed(write.leader_deadline);
   if (context_.is_leader()) return write.is_overdue;
   const Instant started_at = write.leader_deadline - context_.options.election_wait;
-  return write.is_overdue |= extended_if_led(started_at + max_silence) <= context_.now ||
+  return write.is_overdue |= has_passed(started_at + max_silence) ||
                              write.origin.arrived_at <= service.outage_ended_at() + max_silence;
 }
 

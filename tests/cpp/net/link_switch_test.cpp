@@ -74,7 +74,11 @@ TEST_F(LinkSwitch, RefusalLosesTheLink) {
 TEST_F(LinkSwitch, LargeFrameThatHasPartlyArrivedKeepsItsConnection) {
   ASSERT_TRUE(node1.link->send(replica::Forward{1, Slice::of(Bytes(64U << 20U, 'x'))}));
   const auto& inbound = *node2.inbound_links.at(0);
-  ASSERT_TRUE(loop.run_until([&] { return inbound.bytes_received() > 8U << 20U; }, kPatience));
+  while (inbound.bytes_received() < 8U << 20U) {  // run_until() may deliver the frame in one step
+    loop.flush_queue.flush();
+    loop.io.restart();
+    ASSERT_EQ(loop.io.run_one_for(kPatience), 1U);
+  }
   lose_packets();
   EXPECT_FALSE(
       loop.run_until([&] { return node1.link->counters().dials > 1; }, std::chrono::seconds(2)));

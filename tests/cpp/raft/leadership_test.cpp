@@ -270,6 +270,28 @@ TEST(RaftLeadership, FailedPriorityTransfersBackOff) {
   EXPECT_EQ(cluster.core(2).role(), Role::kLeader);
 }
 
+TEST(RaftLeadership, OutgoingLeaderDoesNotBackOff) {
+  Cluster cluster({.voters = 5, .spares = 1, .configure = [](Config& config) {
+                     config.promote_after = 500ms;
+                     if (config.self.value() < 3) return;
+                     config.election_timeout_min = 1500ms;  // ensures that node 1 is re-elected
+                     config.election_timeout_max = 2000ms;
+                   }});
+  cluster.elect(1);
+  cluster.connect(1, 2, 9);
+  for (const unsigned other : {3U, 4U, 5U, 6U}) cluster.cut(2, other);
+  for (int second = 0; count_trace(cluster, 1, Trace::Kind::kTransferStarted) < 6; ++second) {
+    ASSERT_LT(second, 600);
+    cluster.advance(1s);
+  }
+  cluster.advance(5s);
+  ASSERT_EQ(cluster.leader(), 1U);
+  cluster.heal_all();
+  cluster.change_membership(1, AddMember{node_id(6), {}, "n6", node_id(1)});
+  cluster.advance(10s);
+  EXPECT_EQ(cluster.voters(2), "2 3 4 5 6");
+}
+
 // 4.1: a configuration takes effect when it is appended and is rolled back if it is truncated.
 TEST(RaftLeadership, TruncationRollsBackConfiguration) {
   Cluster cluster({});

@@ -184,6 +184,10 @@ std::string Cluster::describe_quorum() {
   std::string text;
   for (const std::uint8_t id : quorum_) {
     const Host& member = node(id);
+    if (const raft::Member* const found = invariants_.members().find(NodeId(id));
+        found == nullptr || found->role != raft::MemberRole::kVoter) {
+      text += fmt::format(" node {} is not a {},", id, found == nullptr ? "member" : "voter");
+    }
     if (!member.is_serving()) {
       text += fmt::format(" node {} is not serving,", id);
       continue;
