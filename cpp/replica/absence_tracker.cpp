@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <chrono>
+#include <tuple>
 #include <utility>
 
 #include "base/mutant.hpp"
@@ -122,7 +123,10 @@ bool AbsenceTracker::check_silence(NodeId id, Instant majority_before) {
   if (was_silent) {
     peer.absence = std::min(kMaxAbsence, peer.absence + served_ - peer.served_at);
     ++peer.sequence;
-    if (!std::exchange(peer.needs_ack, true) && !accepts_writes_from(id)) router_.decline(id);
+    if (!std::exchange(peer.needs_ack, true) && !accepts_writes_from(id)) {
+      proposer_.decline(id);
+      router_.decline(id);
+    }
   }
   if (was_silent || peer.heard_until != heard_before || peer.heard_until >= context_.now)
     peer.served_at = served_;
@@ -149,6 +153,10 @@ void AbsenceTracker::advance(bool is_tick) {
       const WallMillis time = timekeeper_.time(context_.now);
       served_until_ = time - std::min(time, static_cast<WallMillis>(age_ms));
     }
+  }
+  for (const auto& [id, peer] : members_) {
+    // Writes of a removed member may still be queued here.
+    if (configuration.find(id) == nullptr) std::ignore = check_silence(id, majority_before);
   }
   for (const raft::Member& each : configuration.members) {
     if (each.id == self) continue;

@@ -16,14 +16,20 @@
 
 #include "replica/clock/timekeeper.hpp"
 #include "replica/context.hpp"
+#include "replica/writes/proposer.hpp"
 #include "replica/writes/router.hpp"
 
 namespace kvcluster::replica {
 
 class AbsenceTracker {
  public:
-  AbsenceTracker(const Context& context, const Timekeeper& timekeeper, Router& router)
-      : context_(context), timekeeper_(timekeeper), router_(router), started_at_(context.now) {}
+  AbsenceTracker(const Context& context, const Timekeeper& timekeeper, Router& router,
+                 Proposer& proposer)
+      : context_(context),
+        timekeeper_(timekeeper),
+        router_(router),
+        proposer_(proposer),
+        started_at_(context.now) {}
 
   // `is_busy` means that the peer has announced a long request, and may be silent during it.
   void on_heard(NodeId peer, bool is_busy);
@@ -71,6 +77,7 @@ class AbsenceTracker {
   Context context_;
   const Timekeeper& timekeeper_;
   Router& router_;
+  Proposer& proposer_;
   const Instant started_at_;
   Term term_;                    // of the latest report, sent or received
   WallMillis served_until_ = 0;  // the latest cluster time at which the cluster is known to serve

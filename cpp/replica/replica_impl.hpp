@@ -182,9 +182,9 @@ struct Replica::Impl {
   ReadIndex read_index;
   Sequencer sequencer{context, timekeeper, read_index, std::bind_front(&Impl::read, this)};
   Router router;
-  AbsenceTracker absences{context, timekeeper, router};
-  AbandonedPops abandoned_pops{context, timekeeper, absences};
   Proposer proposer{context, timekeeper, scripts};
+  AbsenceTracker absences{context, timekeeper, router, proposer};
+  AbandonedPops abandoned_pops{context, timekeeper, absences};
   Responder responder{context, router};
   Applier applier{context, sequencer, responder, router, hash_check, timekeeper.purges()};
 

@@ -27,6 +27,20 @@ QueuedWrite DryRunQueue::pop() {
   return request;
 }
 
+std::vector<QueuedWrite> DryRunQueue::take_from(NodeId node) {
+  std::vector<QueuedWrite> taken;
+  if (!empty() && front().origin.node == node) needed_bytes_ = 0;
+  for (QueuedWrite& write : std::exchange(queue_, {})) {
+    if (write.origin.node != node) {
+      queue_.push_back(std::move(write));
+    } else {
+      if (write.needs_dry_run) --dry_runs_;
+      taken.push_back(std::move(write));
+    }
+  }
+  return taken;
+}
+
 void DryRunQueue::move_to_back(const Connections& connections) {
   if (connections.empty()) return;
   const std::uint64_t first = front().origin.sequence;

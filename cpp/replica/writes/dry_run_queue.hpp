@@ -40,6 +40,8 @@ class DryRunQueue {
     return dry_runs_ > (front().needs_dry_run ? 1U : 0U);
   }
 
+  // Removes and returns the writes that `node` has forwarded.
+  [[nodiscard]] std::vector<QueuedWrite> take_from(NodeId node);
   // Moves the writes of these connections behind all others. Requires: !empty().
   void move_to_back(const Connections& connections);
 

@@ -207,6 +207,11 @@ std::vector<QueuedWrite> Proposer::take_unproposed() {
   return requests;
 }
 
+void Proposer::decline(NodeId peer) {
+  for (const QueuedWrite& write : dry_run_queue_.take_from(peer))
+    context_.outbox.abandon(write.origin, Outcome::kNotLeader);
+}
+
 void Proposer::expire() {
   while (dry_run_queue_.next_deadline() <= context_.timeouts.cutoff(context_.now)) {
     context_.outbox.refuse(dry_run_queue_.pop().origin,

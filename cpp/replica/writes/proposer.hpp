@@ -36,6 +36,8 @@ class Proposer {
   // the batch to the same state on which it was evaluated. Requires: can_evaluate().
   [[nodiscard]] Proposal evaluate_batch();
   [[nodiscard]] std::vector<QueuedWrite> take_unproposed();
+  // Returns the queued writes of `peer` to it.
+  void decline(NodeId peer);
   [[nodiscard]] const DryRunQueue& dry_run_queue() const { return dry_run_queue_; }
 
   [[nodiscard]] DataQuota& quota() { return quota_; }

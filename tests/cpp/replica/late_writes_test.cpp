@@ -127,6 +127,27 @@ TEST_P(LateWrites, LongRequestDropsNoWrite) {
   EXPECT_EQ(value(), bulk("v"));
 }
 
+TEST(LateWritesOfAFollower, LeaderReturnsTheWritesThatWaitForADryRun) {
+  for (const bool has_hung_up : {false, true}) {
+    ReplicaCluster cluster;
+    cluster.make_leader(1);
+    cluster.run_ms(1000);
+    cluster.hold_apply(1);
+    cluster.submit(1, {"SET", "other", "v"});
+    cluster.run_ms(10);
+    cluster.submit(2, {"EVAL", "return redis.call('INCR', KEYS[1])", "1", "k"}, /*connection=*/7);
+    cluster.run_ms(10);
+    cluster.pause(2);
+    cluster.client_waits[7] = has_hung_up ? ClientWait::kHungUp : ClientWait::kOutage;
+    cluster.run_ms(1200);
+    cluster.release_apply(1);
+    EXPECT_EQ(cluster.call(1, {"GET", "k"}).reply, kv::Reply::nil());
+    cluster.resume(2);
+    cluster.run_ms(1000);
+    EXPECT_EQ(cluster.call(1, {"GET", "k"}).reply, has_hung_up ? kv::Reply::nil() : bulk("1"));
+  }
+}
+
 // The sender of a timed confirmation must first check for a majority again.
 TEST_P(LateWrites, OwnWriteOfTheNodeIsNotSentAfterAnOutage) {
   lose_majority();
