@@ -382,8 +382,12 @@ bool Router::check_overdue(QueuedWrite& write) const {
 // them.
 void Router::drop_abandoned_pipelines() {
   if (mutated(Mutant::kAbandonedWriteRuns)) return;
-  const auto is_delayed = [this](const QueuedWrite& write) {
-    return context_.service.is_overdue(write.origin.arrived_at);
+  // A write that arrived just after an outage may have been throttled during it.
+  const auto is_delayed = [this, &service = context_.service](const QueuedWrite& write) {
+    const Instant arrived_at = write.origin.arrived_at;
+    return service.is_overdue(arrived_at) ||
+           (arrived_at <= service.outage_ended_at() + service.limits.max_silence &&
+            arrived_at + service.limits.max_silence <= context_.now);
   };
   if (!forwarder_.has_waiting() && std::ranges::none_of(arrived_, is_delayed)) return;
   absl::flat_hash_map<std::uint64_t, bool> has_hung_up;  // the connections with an overdue write

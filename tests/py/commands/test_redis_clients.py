@@ -167,6 +167,7 @@ def test_client_list_and_kill(port: int) -> None:
 
 def test_tracking_client_receives_invalidation(redis_py: "redis.Redis", port: int) -> None:
     redis_py.set("py:held", "old")
+    redis_py.get("py:held")  # a follower that applied the write later would invalidate the key
     with Connection(port) as tracking:
         # Replay the handshake and a cached read as rueidis sends them.
         hello, tracked = tracking.pipeline([("HELLO", "3"), ("CLIENT", "TRACKING", "ON", "OPTIN")])
