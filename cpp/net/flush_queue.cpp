@@ -28,20 +28,22 @@ FlushQueue::~FlushQueue() {
 }
 
 void FlushQueue::flush() {
-  if (std::exchange(has_early_, false)) {
-    std::ranges::stable_partition(
-        scheduled_, [](const Flushable* item) { return item != nullptr && item->is_early_; });
-  }
+  if (std::exchange(has_early_, false)) flush_scheduled(/*only_early=*/true);
+  flush_scheduled(/*only_early=*/false);
+  scheduled_.clear();
+}
+
+void FlushQueue::flush_scheduled(bool only_early) {
+  std::size_t flushed = 0;
   // Iterate by index, because a failed flush may schedule or destroy other objects.
   for (std::size_t i = 0; i < scheduled_.size(); ++i) {
-    if (i > 0 && i % kFlushesPerReport == 0 && on_progress) on_progress();
     Flushable* const item = scheduled_[i];
-    if (item == nullptr) continue;
+    if (item == nullptr || (only_early && !item->is_early_)) continue;
     scheduled_[i] = nullptr;
     item->scheduled_ = item->is_early_ = false;
     item->flush();
+    if (++flushed % kFlushesPerReport == 0 && on_progress) on_progress();
   }
-  scheduled_.clear();
 }
 
 }  // namespace kvcluster::net

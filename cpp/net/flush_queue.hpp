@@ -69,6 +69,8 @@ class FlushQueue {
 
  private:
   friend class Flushable;
+  void flush_scheduled(bool only_early);
+
   std::vector<Flushable*> scheduled_;  // an entry is null if its object was destroyed
   bool has_early_ = false;
 };

@@ -37,7 +37,8 @@ void CatchUp::complete(std::uint64_t id, ReplyQueue::PendingReply waiting, kv::R
   const State failure =
       is_optional() && view_.leader() == kNoNode ? State::kSkipped : State::kFailed;
   state_ = std::holds_alternative<std::int64_t>(reply.value) ? State::kSucceeded : failure;
-  error_ = failed() ? std::move(reply) : kv::Reply::nil();
+  error_ = std::move(reply);
+  if (!failed()) error_ = kv::Reply::nil();
   waiting.is_silent = true;  // the command replies when it runs again
   submitter_.deliver(id, waiting, kv::Reply::nil());
 }

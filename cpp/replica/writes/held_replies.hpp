@@ -33,7 +33,7 @@ class HeldReplies {
     Instant until;
   };
 
-  void add(Held held) { replies_.try_emplace(held.reply.id, std::move(held)); }
+  void add(const Held& held) { replies_.try_emplace(held.reply.id, held); }
   void remove(std::uint64_t forward_id) { replies_.erase(forward_id); }
   // Removes and returns the replies that are due at `now`, in the order of their writes.
   [[nodiscard]] std::vector<Held> take_due(Instant now) {
