@@ -109,7 +109,7 @@ def test_shared_recovery(shared):
     shared.recover()
 
 def test_skip(shared):
-    pytest.skip("only this reason")
+    pytest.importorskip("absent_module", reason="only this reason")
 
 def test_shared_crash_before_teardown(shared):
     crash(shared)

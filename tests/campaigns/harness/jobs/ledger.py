@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 import threading
-import time
 from collections import Counter
 from collections.abc import Mapping, Set
 from dataclasses import dataclass
@@ -20,7 +19,7 @@ _working = threading.Lock()
 def record(job: int) -> None:
     """The job function. Appends the job number to a file in the worker's directory."""
     with _working:
-        time.sleep(float(os.environ.get(JOB_SECONDS, "0")))
+        threading.Event().wait(float(os.environ.get(JOB_SECONDS, "0")))  # stands for the work
     with Path(FILE).open("a") as file:
         file.write(f"{job}\n")
 
