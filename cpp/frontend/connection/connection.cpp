@@ -114,7 +114,7 @@ void Connection::deliver(replica::Completion&& completion) {
     blocker_.complete(std::move(reply), index);
     return push_own_invalidations();
   }
-  if (waiting.kind == ReplyKind::kCatchUp) return catch_up_.complete(id, waiting, std::move(reply));
+  if (waiting.kind == ReplyKind::kCatchUp) return catch_up_.complete(id, waiting, reply);
   submitter_.deliver(id, waiting, reply, push_own_invalidations);
 }
 

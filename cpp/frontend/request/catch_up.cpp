@@ -33,12 +33,11 @@ bool CatchUp::start_if_stale() {
   return !is_current && start_optional();
 }
 
-void CatchUp::complete(std::uint64_t id, ReplyQueue::PendingReply waiting, kv::Reply reply) {
+void CatchUp::complete(std::uint64_t id, ReplyQueue::PendingReply waiting, const kv::Reply& reply) {
   const State failure =
       is_optional() && view_.leader() == kNoNode ? State::kSkipped : State::kFailed;
   state_ = std::holds_alternative<std::int64_t>(reply.value) ? State::kSucceeded : failure;
-  error_ = std::move(reply);
-  if (!failed()) error_ = kv::Reply::nil();
+  error_ = failed() ? reply : kv::Reply::nil();
   waiting.is_silent = true;  // the command replies when it runs again
   submitter_.deliver(id, waiting, kv::Reply::nil());
 }

@@ -26,7 +26,7 @@ class CatchUp {
   // Like start_optional(), but a leader that has applied its commit index does not wait. Such a
   // node may have been deposed without knowing it.
   [[nodiscard]] bool start_if_stale();
-  void complete(std::uint64_t id, ReplyQueue::PendingReply waiting, kv::Reply reply);
+  void complete(std::uint64_t id, ReplyQueue::PendingReply waiting, const kv::Reply& reply);
   void end_command() { state_ = State::kIdle; }
 
   [[nodiscard]] bool pending() const { return state_ == State::kPending || is_optional(); }
