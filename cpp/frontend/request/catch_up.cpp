@@ -1,7 +1,5 @@
 #include "frontend/request/catch_up.hpp"
 
-#include <utility>
-
 #include "kv/commands/acl/user_commands.hpp"
 
 namespace kvcluster::frontend {
