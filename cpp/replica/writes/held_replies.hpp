@@ -23,7 +23,7 @@ inline constexpr Duration kMaxReplyDelay = std::chrono::seconds(1);
 
 class HeldReplies {
  public:
-  // Leaves room for a late timer, so that the hold alone does not make a reply outdated.
+  // Below kMaxReplyDelay, so that a late timer does not make a held reply outdated.
   static constexpr Duration kMaxHold = kMaxReplyDelay * 9 / 10;
 
   struct Held {

@@ -39,7 +39,7 @@ def test_committed_write_gets_its_reply_after_a_long_absence(start_cluster: Star
 
 
 def test_new_connection_replaces_one_that_has_lost_packets(start_cluster: StartCluster) -> None:
-    if not namespaces_available():  # The proxy cannot stand in, because it acknowledges packets.
+    if not namespaces_available():  # A proxy is no substitute, because it acknowledges packets.
         with pytest.raises(NodeFailed, match=r"namespaces (need|cannot)"):
             start_cluster(network="namespaces")
         return

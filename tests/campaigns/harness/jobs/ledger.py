@@ -19,7 +19,7 @@ _working = threading.Lock()
 def record(job: int) -> None:
     """The job function. Appends the job number to a file in the worker's directory."""
     with _working:
-        threading.Event().wait(float(os.environ.get(JOB_SECONDS, "0")))  # stands for the work
+        threading.Event().wait(float(os.environ.get(JOB_SECONDS, "0")))  # simulates the work
     with Path(FILE).open("a") as file:
         file.write(f"{job}\n")
 
