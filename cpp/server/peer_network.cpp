@@ -47,7 +47,13 @@ void PeerNetwork::remove_peer(NodeId peer) {
 
 void PeerNetwork::request_join(const std::vector<Endpoint>& addresses) {
   join_links_.clear();
-  for (const Endpoint& address : addresses) join_links_.push_back(dial(kNoNode, address));
+  std::vector<std::string> distinct;
+  for (const Endpoint& address : addresses) {
+    if (std::ranges::find(distinct, address.text()) != distinct.end()) continue;
+    distinct.push_back(address.text());
+    join_links_.push_back(dial(kNoNode, address));
+  }
+  peers_.set_join_addresses(distinct);
 }
 
 std::unique_ptr<net::PeerLink> PeerNetwork::dial(NodeId peer, Endpoint address) {
@@ -103,7 +109,10 @@ void PeerNetwork::close_inbound(Peer& peer) {
   std::erase(inbound_links_, inbound);
 }
 
-replica::Hello PeerNetwork::hello_for(net::PeerLink& link) { return peers_.hello_for(link.peer()); }
+replica::Hello PeerNetwork::hello_for(net::PeerLink& link) {
+  if (link.peer() == kNoNode) return peers_.hello_for(link.address().text());
+  return peers_.hello_for(link.peer());
+}
 
 void PeerNetwork::on_link_up(net::PeerLink& /*link*/, const replica::Hello& peer_hello) {
   peers_.link_up(monotonic_now(), peer_hello);
@@ -119,8 +128,7 @@ void PeerNetwork::on_progress(net::InboundLink& inbound) {
 }
 
 void PeerNetwork::on_link_lost(net::PeerLink& link, const std::string& reason) {
-  if (link.peer() == kNoNode)
-    return peers_.formation().on_join_reply(link.address().text(), reason);
+  if (link.peer() == kNoNode) return peers_.link_lost(link.address().text(), reason);
   peers_.link_lost(monotonic_now(), link.peer(), reason);
 }
 
@@ -133,9 +141,8 @@ void PeerNetwork::on_dial_failed(net::PeerLink& link) {
 }
 
 void PeerNetwork::on_link_refused(net::PeerLink& link, const Error& reason) {
-  if (link.peer() == kNoNode)
-    return peers_.formation().on_join_reply(link.address().text(), reason.context);
-  peers_.link_refused(monotonic_now(), link.peer(), reason);
+  if (link.peer() != kNoNode) return peers_.link_refused(monotonic_now(), link.peer(), reason);
+  if (peers_.link_refused(link.address().text(), reason)) link.dial_now();
 }
 
 Result<replica::Hello> PeerNetwork::on_hello(net::InboundLink& inbound,

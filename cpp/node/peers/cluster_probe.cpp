@@ -30,8 +30,12 @@ replica::Hello ClusterProbe::question(NodeId peer) const {
   return hello;
 }
 
+bool ClusterProbe::is_question(const replica::Hello& hello) {
+  return hello.cluster_id == replica::kNoCluster && hello.bound && hello.members.empty();
+}
+
 Status ClusterProbe::answer(const replica::Hello& hello) const {
-  if (hello.cluster_id != replica::kNoCluster || !hello.bound || !hello.members.empty()) return {};
+  if (!is_question(hello)) return {};
   if (local_.replica() != nullptr) {
     // A removed member may still list the sender's data directory.
     const raft::Member* const sender = local_.replica()->core().configuration().find(hello.from);

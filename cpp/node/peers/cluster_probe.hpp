@@ -27,6 +27,7 @@ class ClusterProbe {
   // Whether the link to the peer carries question() instead of the ordinary Hello.
   [[nodiscard]] bool asks(NodeId peer) const;
   [[nodiscard]] replica::Hello question(NodeId peer) const;
+  [[nodiscard]] static bool is_question(const replica::Hello& hello);
   // Returns this node's refusal if `hello` is a question.
   [[nodiscard]] Status answer(const replica::Hello& hello) const;
   // Records a peer's answer. An unreachable peer counts as one without a cluster.

@@ -45,22 +45,18 @@ Status defer_new_member(const LocalMember& local, const replica::Hello& hello) {
 
 // An unused node refuses an empty node or a ClusterProbe. kBusy would mean that it has a cluster.
 Status refuse_if_unused(const LocalMember& local, const replica::Hello& hello) {
-  if (!local.is_unused() || hello.to == kNoNode || hello.cluster_id != replica::kNoCluster)
-    return {};
+  const bool is_join_request = hello.to == kNoNode && !ClusterProbe::is_question(hello);
+  if (!local.is_unused() || is_join_request || hello.cluster_id != replica::kNoCluster) return {};
   return fail(ErrorCode::kWrongIdentity,
-              fmt::format("node {} runs alone and never took a write. Restart it with --peers. An "
-                          "empty node joins it only if all its other peers are empty too",
+              fmt::format("node {} runs alone and never took a write. Restart it with --peers or "
+                          "--join. An empty node joins it only if all the other nodes that it "
+                          "lists are reachable and empty",
                           local.id().value()));
 }
 
-// Whether every configured peer except `id` is connected, and has neither a cluster nor a backup.
-bool are_others_empty(const LocalMember& local, const PeerTable& table, NodeId id) {
-  return std::ranges::all_of(local.options().initial_members, [&](const raft::Member& member) {
-    const Peer& peer = table[member.id];
-    return member.id == id || member.id == local.id() ||
-           (peer.connected && peer.hello->cluster_id == replica::kNoCluster &&
-            peer.hello->log_end == Index{});
-  });
+// Whether the sender has neither a cluster nor a backup.
+bool is_empty(const replica::Hello& hello) {
+  return hello.cluster_id == replica::kNoCluster && hello.log_end == Index{};
 }
 
 bool is_same_but_for_progress(replica::Hello hello, const replica::Hello& earlier) {
@@ -89,6 +85,11 @@ void Peers::open(Instant now, const std::string& peer_address, const std::string
     formation_.start(now, local_.incarnation(), peer_address);
   }
   probe_.start();
+}
+
+void Peers::set_join_addresses(const std::vector<std::string>& addresses) {
+  join_addresses_.clear();
+  for (const std::string& address : addresses) join_addresses_.try_emplace(address);
 }
 
 std::vector<NodeId> Peers::joined(Instant now, const replica::ClusterId& cluster,
@@ -195,16 +196,51 @@ void Peers::link_refused(Instant now, NodeId id, const Error& reason) {
   if (reason.code == ErrorCode::kNotFound) removal_.received(now, id);
   if (std::exchange(peer->ask_to_join, false))
     return formation_.on_join_reply(fmt::format("node {}", id.value()), reason.context);
-  const bool has_cluster = reason.code == ErrorCode::kBusy;
-  if (has_cluster) formation_.on_cluster_found(id);
-  // Any other refusal may come from an unused node, which must not take the place of one with data.
-  peer->ask_to_join = formation_.may_ask_peers() && !peer->inbound_run_id &&
-                      (has_cluster || are_others_empty(local_, table_, id));
+  if (reason.code == ErrorCode::kBusy) formation_.on_cluster_found(id);
+  peer->ask_to_join =
+      formation_.may_ask_peers() && !peer->inbound_run_id && should_ask_to_join(id, reason);
   if (std::exchange(peer->remote_refusal, reason.context) == reason.context) return;
   if (is_routine(reason)) {
     return handler_.on_membership_notice(local_.id(), reason.context);
   }
   handler_.on_refused(id, "the peer", reason.context);
+}
+
+replica::Hello Peers::hello_for(const std::string& address) const {
+  if (join_addresses_.at(address).ask_to_join) return local_.hello_for(kNoNode);
+  replica::Hello question = probe_.question(kNoNode);
+  // A cluster that has already added this node must answer like any other cluster.
+  question.incarnation = {};
+  return question;
+}
+
+void Peers::link_lost(const std::string& address, const std::string& reason) {
+  join_addresses_.at(address) = {};
+  formation_.on_join_reply(address, reason);
+}
+
+bool Peers::link_refused(const std::string& address, const Error& reason) {
+  JoinAddress& state = join_addresses_.at(address);
+  if (!std::exchange(state.ask_to_join, false)) {
+    state.is_empty = reason.code == ErrorCode::kNotFound;
+    state.ask_to_join = !state.is_empty && should_ask_to_join(address, reason);
+  }
+  if (!state.ask_to_join) formation_.on_join_reply(address, reason.context);
+  return state.ask_to_join;
+}
+
+// Only a node with a cluster refuses with kBusy. Any other refusal may come from an unused node,
+// which must not take the place of one with data.
+bool Peers::should_ask_to_join(const Contact& contact, const Error& refusal) const {
+  if (refusal.code == ErrorCode::kBusy) return true;
+  for (const raft::Member& member : local_.options().initial_members) {
+    if (member.id == local_.id() || Contact(member.id) == contact) continue;
+    const Peer& peer = table_[member.id];
+    if (!peer.connected || !is_empty(*peer.hello)) return false;
+  }
+  return std::ranges::all_of(join_addresses_, [&](const auto& other) {
+    return Contact(other.first) == contact || other.second.is_empty;
+  });
 }
 
 Status Peers::inbound_up(Instant now, const replica::Hello& hello) {
@@ -222,6 +258,9 @@ Status Peers::inbound_up(Instant now, const replica::Hello& hello) {
                             local_.id().value()));
   }
   KV_TRY(refuse_if_unused(local_, hello));
+  if (hello.to == kNoNode && ClusterProbe::is_question(hello) && formation_.active() &&
+      is_empty(local_.hello_for(hello.from)))
+    return fail(ErrorCode::kNotFound, "this node has no cluster yet");
   KV_TRY(probe_.answer(hello));
   if (hello.to == kNoNode) {
     if (probe_.active()) return fail(ErrorCode::kUnavailable, "the node is still starting");

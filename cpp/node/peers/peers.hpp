@@ -5,10 +5,12 @@
 // thread-safe.
 #pragma once
 
+#include <map>
 #include <optional>
 #include <set>
 #include <string>
 #include <utility>
+#include <variant>
 #include <vector>
 
 #include "base/result.hpp"
@@ -36,6 +38,8 @@ class Peers {
   // Requires: LocalMember::set_identity() was called.
   void open(Instant now, const std::string& peer_address, const std::string& client_address);
   void add(NodeId peer) { table_.add(peer); }
+  // Replaces the addresses at which this node asks to join. The caller dials each of them once.
+  void set_join_addresses(const std::vector<std::string>& addresses);
 
   // Called when this node has become a member. `replica` must stay valid until left(). `genesis` is
   // the cluster's first log entry, or nullopt if it was lost with a corrupt log. This node's
@@ -58,6 +62,14 @@ class Peers {
   void link_replaced(Instant now, NodeId id);
   // The code kNotFound means that a leader considers this node removed.
   void link_refused(Instant now, NodeId id, const Error& reason);
+
+  // The same for the link to a join address, which is always refused. Its Hello is either a join
+  // request or the question of ClusterProbe. An empty node answers that question with kNotFound.
+  // Version 0.6.0 answers it with kBusy even if it is unused, and never counts as empty.
+  [[nodiscard]] replica::Hello hello_for(const std::string& address) const;
+  void link_lost(const std::string& address, const std::string& reason);
+  // Returns true if the next Hello is a join request, which the caller should send at once.
+  [[nodiscard]] bool link_refused(const std::string& address, const Error& reason);
 
   // Inbound connection events. A new connection replaces the peer's previous one.
   // Errors: the refusal to send to the peer.
@@ -85,6 +97,16 @@ class Peers {
   [[nodiscard]] const RemovalNotice& removal() const { return removal_; }
 
  private:
+  // A node in `peers`, or an address in `join`.
+  using Contact = std::variant<NodeId, std::string>;
+  struct JoinAddress {
+    bool is_empty = false;     // according to the latest answer
+    bool ask_to_join = false;  // the next dial carries a join request
+  };
+
+  // Whether this empty node sends a join request to a contact that has refused it. The contact must
+  // have a cluster, or all other contacts must be reachable and empty.
+  [[nodiscard]] bool should_ask_to_join(const Contact& contact, const Error& refusal) const;
   // Adds the peer to the table if it may be a member that this node has not heard of.
   [[nodiscard]] Status discover(const replica::Hello& hello);
   [[nodiscard]] Status check_not_clone(Peer& peer, const replica::Hello& hello);
@@ -104,6 +126,7 @@ class Peers {
   PeersHandler& handler_;
   LocalMember local_;
   PeerTable table_;
+  std::map<std::string, JoinAddress> join_addresses_;
   Formation formation_;
   ClusterProbe probe_{local_};
   JoinRequests join_requests_;

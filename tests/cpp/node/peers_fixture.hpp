@@ -27,7 +27,8 @@ class PeersTest : public ::testing::Test, PeersHandler {
   void start(const replica::ClusterId& cluster_id, bool force = false) {
     PeerOptions options;
     options.self = NodeId(1);
-    for (std::uint64_t id = 1; id <= 3; ++id) {
+    options.join_existing = join_existing;
+    for (std::uint64_t id = 1; id <= (join_existing ? 1 : 3); ++id) {
       options.initial_members.push_back({NodeId(id), raft::MemberRole::kVoter, {}, "configured"});
     }
     options.force = force;
@@ -100,6 +101,7 @@ class PeersTest : public ::testing::Test, PeersHandler {
   [[nodiscard]] Instant now() const { return cluster.now(); }
 
   bool add_peers_late = false;  // add peers after open(), as a restarting node does
+  bool join_existing = false;
   Duration replace_after{};
   std::string join_refusal;
   replica::ReplicaCluster cluster{3};

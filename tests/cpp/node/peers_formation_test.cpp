@@ -64,6 +64,68 @@ TEST_F(PeersTest, EmptyNodeAsksUnusedPeerOnlyIfAllOtherPeersAreEmpty) {
   EXPECT_TRUE(asks());
 }
 
+class JoinAddressTest : public PeersTest {
+ protected:
+  JoinAddressTest() {
+    join_existing = true;
+    start(replica::kNoCluster);
+    peers->set_join_addresses({"a:1", "b:1"});
+  }
+
+  // Delivers a refusal, and returns whether a join request follows.
+  bool asks_after(const std::string& address, ErrorCode code) {
+    const bool asks = peers->link_refused(address, {code, "refused"});
+    EXPECT_NE(ClusterProbe::is_question(peers->hello_for(address)), asks);
+    return asks;
+  }
+
+  // Returns the code with which this node refuses the question of the joining node `from`.
+  ErrorCode answer(replica::Hello question, std::uint64_t from) {
+    question.from = NodeId(from);
+    return peers->inbound_up(now(), question).error().code;
+  }
+};
+
+TEST_F(JoinAddressTest, ClusterIsAskedAlthoughAnotherAddressIsDown) {
+  EXPECT_TRUE(ClusterProbe::is_question(peers->hello_for("a:1")));
+  peers->link_lost("b:1", "down");
+  for (const bool asks : {true, false, true}) EXPECT_EQ(asks_after("a:1", ErrorCode::kBusy), asks);
+}
+
+TEST_F(JoinAddressTest, UnusedNodeIsAskedOnlyIfAllOtherAddressesAreEmpty) {
+  const auto asks_unused = [this] { return asks_after("a:1", ErrorCode::kWrongIdentity); };
+  EXPECT_FALSE(asks_unused()) << "b has not answered";
+  EXPECT_FALSE(asks_after("b:1", ErrorCode::kWrongIdentity));
+  EXPECT_FALSE(asks_unused()) << "b may have a backup, or another peer secret";
+  EXPECT_TRUE(asks_after("b:1", ErrorCode::kBusy));
+  EXPECT_FALSE(asks_after("b:1", ErrorCode::kNotFound));
+  EXPECT_FALSE(asks_unused()) << "b has a cluster, whatever it replies to the request";
+  EXPECT_FALSE(asks_after("b:1", ErrorCode::kNotFound));
+  peers->link_lost("b:1", "down");
+  EXPECT_FALSE(asks_unused()) << "b was empty, but is down";
+  EXPECT_FALSE(asks_after("b:1", ErrorCode::kNotFound));
+  EXPECT_TRUE(asks_unused());
+}
+
+TEST_F(JoinAddressTest, OnlyAddressIsAlwaysAsked) {
+  peers->set_join_addresses({"a:1"});
+  EXPECT_TRUE(asks_after("a:1", ErrorCode::kWrongIdentity));
+}
+
+TEST_F(JoinAddressTest, AnswerShowsWhetherTheNodeIsEmptyOrHasCluster) {
+  const replica::Hello question = peers->hello_for("a:1");
+  EXPECT_EQ(answer(question, 4), ErrorCode::kNotFound);
+  EXPECT_EQ(answer(question, 1), ErrorCode::kNotFound) << "the list names the node itself";
+  peers->local().set_backup_end(Index(70));
+  EXPECT_EQ(answer(question, 4), ErrorCode::kWrongIdentity);
+  start(make_id(1));
+  join();
+  EXPECT_EQ(answer(question, 4), ErrorCode::kBusy);
+  EXPECT_EQ(answer(question, 1), ErrorCode::kBusy) << "the sender has already been added";
+  peers->local().set_unused(true);
+  EXPECT_EQ(answer(question, 4), ErrorCode::kWrongIdentity);
+}
+
 TEST_F(PeersTest, RestoredNodeAndMemberNeverAskToJoin) {
   const auto asks = [this] {
     peers->link_refused(now(), NodeId(2), {ErrorCode::kBusy, "refused"});

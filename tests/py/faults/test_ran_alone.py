@@ -1,8 +1,8 @@
-"""Nodes that have run alone get `peers`. No empty cluster serves in place of the data."""
+"""Nodes that have run alone get peers. No empty cluster serves in place of the data."""
 
 import shutil
 from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager
+from contextlib import AbstractContextManager, ExitStack, contextmanager
 from functools import partial
 
 import pytest
@@ -15,8 +15,8 @@ from tests.py.support.clusters import CALL_SECONDS, StartCluster
 
 
 @contextmanager
-def running_alone(cluster: LocalCluster, node: int, *command: str) -> Iterator[None]:
-    """Runs a stopped node without peers on an empty directory, and sends it `command`."""
+def running_empty(cluster: LocalCluster, node: int, **flags: str) -> Iterator[None]:
+    """Runs a stopped node without `peers` on an empty directory."""
     shutil.rmtree(cluster.data_dir(node))
     spec = plan_node(
         node,
@@ -24,16 +24,30 @@ def running_alone(cluster: LocalCluster, node: int, *command: str) -> Iterator[N
         directory=cluster.directory,
         port=cluster.port(node),
         peers={},
-        flags={"log-format": "json"},
+        flags={"log-format": "json", **flags},
     )
     process = NodeProcess(spec)
     try:
-        with Client(cluster.address(node), timeout=CALL_SECONDS) as client:
-            client.execute_command(*command)
         yield
         assert process.terminate(CALL_SECONDS) == 0
     finally:
         process.kill()
+
+
+def execute(cluster: LocalCluster, node: int, *command: str) -> object:
+    with Client(cluster.address(node), timeout=CALL_SECONDS) as client:
+        return client.execute_command(*command)
+
+
+@contextmanager
+def running_alone(cluster: LocalCluster, node: int, *command: str) -> Iterator[None]:
+    with running_empty(cluster, node):
+        execute(cluster, node, *command)
+        yield
+
+
+def joining(cluster: LocalCluster, node: int, *listed: int) -> AbstractContextManager[None]:
+    return running_empty(cluster, node, join=",".join(map(cluster.address, listed)))
 
 
 def run_alone(cluster: LocalCluster, node: int, *command: str) -> None:
@@ -99,6 +113,36 @@ def test_empty_nodes_join_a_running_unused_node(stopped: LocalCluster) -> None:
         for node in (2, 3):
             stopped.restart(node)
         stopped.wait_for(lambda: all(stopped.status(n).ready for n in (2, 3)), what="the joins")
+
+
+def test_join_prefers_the_node_with_data(stopped: LocalCluster) -> None:
+    with (
+        running_alone(stopped, 3, "DBSIZE"),
+        running_alone(stopped, 1, "SET", "order", "paid"),
+        joining(stopped, 2, 3, 1),
+    ):
+        assert execute(stopped, 2, "GET", "order") == b"paid"
+        with Client(stopped.address(3), timeout=CALL_SECONDS) as unused:
+            assert len(unused.execute_command("KV.MEMBER", "LIST")) == 1
+
+
+def test_join_waits_for_a_listed_node_that_is_down(stopped: LocalCluster) -> None:
+    def is_refused() -> bool:
+        return any("never took a write" in event.message for event in stopped.timeline())
+
+    with running_alone(stopped, 3, "DBSIZE"), joining(stopped, 2, 1, 3):
+        stopped.wait_for(is_refused, what="the refusal of node 3")
+        stopped.restart(1)
+        assert execute(stopped, 2, "GET", "order") == b"paid"
+
+
+def test_join_accepts_an_unused_node_if_the_others_are_empty(stopped: LocalCluster) -> None:
+    with (
+        running_alone(stopped, 1, "DBSIZE"),
+        joining(stopped, 3, 1, 1, 2, 3),
+        joining(stopped, 2, 1, 2, 3),
+    ):
+        assert [execute(stopped, node, "INCR", "count") for node in (2, 3, 1)] == [1, 2, 3]
 
 
 @pytest.mark.parametrize("write", ["SET order open", "ACL SETUSER app", "CONFIG SET maxmemory 1gb"])
