@@ -376,7 +376,8 @@ constexpr MemberMetric kMemberMetrics[] = {
        return std::optional<std::uint64_t>(member.connected &&
                                            (peer == nullptr || peer->recently_active));
      }},
-    {"member_match_index", "Highest log index known to be replicated on the member. Leader only.",
+    {"member_match_index",
+     "Highest log index known to be replicated on the member, or 0 if unknown. Leader only.",
      [](const NodeStatus& status, const MemberStatus& member) {
        const raft::PeerStatus* peer = peer_status(status, member.id);
        return peer == nullptr ? std::nullopt : std::optional(peer->match_index.value());

@@ -53,8 +53,11 @@ Json members_json(const MetricSource& source) {
     // Only the leader tracks replication progress.
     if (const raft::PeerStatus* peer = peer_status(status, member.id)) {
       entry["match_index"] = peer->match_index.value();
-      entry["lag"] = status.core.last_log.index.value() -
-                     std::min(status.core.last_log.index, peer->match_index).value();
+      // The lag is unknown until the member has acknowledged an entry to this leader.
+      if (peer->match_index > Index{}) {
+        entry["lag"] = status.core.last_log.index.value() -
+                       std::min(status.core.last_log.index, peer->match_index).value();
+      }
       entry["next_index"] = peer->next_index.value();
       entry["recently_active"] = peer->recently_active;
       entry["installing_snapshot"] = peer->installing_snapshot;

@@ -62,12 +62,13 @@ def figures(node: NodeReport, survey: Survey) -> dict[str, Any]:
         return {}
     leader = survey.leader.status if survey.leader else None
     members = map(mapping, leader.fields["members"] if leader else [])
+    lags = {member["id"]: 0 if member["leader"] else member.get("lag") for member in members}
     storage = mapping(node.status.fields["storage"])
     state = mapping(node.status.fields["state"])
     sizes = ("data_bytes", "max_data_bytes", "free_disk_bytes", "required_disk_bytes")
     return {
         "version": text(node.status.fields["version"]),
-        "lag": next((member.get("lag", 0) for member in members if member["id"] == node.id), None),
+        "lag": lags.get(node.id),
         **{name: storage[name] for name in sizes},
         "clients": mapping(node.status.fields["clients"])["connections_open"],
         # Version 0.5.0 reports no latency.

@@ -116,6 +116,12 @@ TEST_F(ReportsTest, LeaderDescribesTheProgressOfFollowers) {
           {"INFO replication", "...port=9002,state=send_bulk,offset=4,..."}});
 }
 
+TEST_F(ReportsTest, LagIsUnknownUntilTheFollowerAcknowledgesAnEntry) {
+  view.node_status.core.last_log.index = Index(1'799'087'520'210'207);  // as after a restore
+  add_follower(2);
+  expect("KV.STATUS", "... match_index :0 next_index ...");
+}
+
 TEST_F(ReportsTest, ConnectedMemberMustAlsoReply) {
   const MemberMetric& connected = member_metrics().front();
   raft::PeerStatus& follower = add_follower(2);

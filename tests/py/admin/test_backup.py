@@ -14,6 +14,7 @@ import pytest
 
 from kvcluster import Client, CommandError, Corruption, LocalCluster, StorageError, admin
 from kvcluster.admin.backup import restore_backup, verify_backup
+from kvcluster.client.replies import mapping
 from kvcluster.native.node import Node, StorageSizes
 from kvcluster.process.ports import ReservedPort
 from tests.campaigns.harness.commands import capture
@@ -103,6 +104,23 @@ def test_restore_preserves_record_counts(start_cluster: StartCluster, tmp_path: 
     assert (second.records, second.keys) == (first.records, first.keys)
     assert second.index > first.index
     assert second.cluster != first.cluster
+
+
+def test_lag_of_dead_member_of_restored_cluster_is_unknown(
+    start_cluster: StartCluster, tmp_path: Path
+) -> None:
+    with start_cluster(nodes=1, faults=False).client() as client:
+        admin.take_backup(client, tmp_path / "backup")
+    cluster = start_cluster(faults=False, backup=tmp_path / "backup")
+    cluster.wait_for(lambda: all(cluster.status(n).ready for n in cluster.ids), what="all nodes")
+    dead = cluster.wait_for_leader()
+    cluster.kill(dead)
+
+    def members_with_lag() -> set[int]:
+        members = map(mapping, cluster.status(cluster.wait_for_leader()).fields["members"])
+        return {member["id"] for member in members if "lag" in member}
+
+    assert dead not in cluster.wait_for(members_with_lag, what="the lag of the live follower")
 
 
 def test_backup_survives_source_failure(start_cluster: StartCluster, tmp_path: Path) -> None:
