@@ -1,103 +1,28 @@
 """Tests `kvcluster proxy` with a real HAProxy. The campaigns add dead hosts and real libraries."""
 
+import os
 import re
 import shutil
 import signal
 import socket
 import subprocess
 import sys
-from collections.abc import Iterator, Sequence
-from contextlib import ExitStack, suppress
+import time
+import urllib.request
+from collections.abc import Iterator
+from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
 import redis
 
 from kvcluster.admin import proxy
-from kvcluster.process.ports import ReservedPort
+from kvcluster.cli import proxy as cli_proxy
 from kvcluster.testing.waiting import wait_until
 from tests.py.support.clusters import StartCluster
 from tests.py.support.fake_nodes import FakeDns, FakeNode
 from tests.py.support.processes import HANG_SECONDS, kvcluster
-
-# The proxy closes the connections of a node after five failed checks.
-ENOUGH_CHECKS = 8
-
-
-class Rig:
-    """Owns the fake nodes, the proxies and the connections of a test."""
-
-    def __init__(self, stack: ExitStack, directory: Path) -> None:
-        self.stack = stack
-        self.directory = directory
-        self.nodes = [FakeNode(stack, number) for number in range(3)]
-
-    def reserve_port(self) -> int:
-        port = ReservedPort()
-        self.stack.callback(port.release)
-        return port.number
-
-    def start(self, port: int, *command: str | Path) -> subprocess.Popen[bytes]:
-        log = self.directory / f"{port}.log"
-        output = self.stack.enter_context(log.open("w"))
-        process = self.stack.enter_context(subprocess.Popen(command, stdout=output, stderr=output))
-        self.stack.callback(process.terminate)
-
-        def accepts() -> bool:
-            with socket.create_connection(("127.0.0.1", port), source_address=("127.9.9.9", 0)):
-                return True
-
-        wait_until(accepts, "the proxy", retry_on=OSError, process=process, logs=[log])
-        return process
-
-    def start_command(self, *options: str) -> int:
-        port = self.reserve_port()
-        self.start(port, sys.executable, "-m", "kvcluster", "proxy", f"--listen={port}", *options)
-        return port
-
-    def start_configuration(self, text: str, port: int) -> None:
-        file = self.directory / f"{port}.cfg"
-        file.write_text(text)
-        self.start(port, shutil.which("haproxy") or "/usr/sbin/haproxy", "-db", "-f", file)
-
-    def start_proxy(self, max_connections: int = 400) -> int:
-        port = self.reserve_port()
-        backends = [proxy.Backend("127.0.0.1", node.port, node.http_port) for node in self.nodes]
-        text = proxy.configuration(backends, ("127.0.0.1", port), max_connections)
-        self.start_configuration(text, port)
-        return port
-
-    def connect(self, port: int, source: int = 1) -> socket.socket:
-        address = ("127.0.0.1", port)
-        client = socket.create_connection(address, HANG_SECONDS, (f"127.1.0.{source}", 0))
-        return self.stack.enter_context(client)
-
-    def client_of_each_node(self, port: int) -> list[socket.socket]:
-        clients: dict[int | None, socket.socket] = {}
-        for source in range(1, 91):
-            client = self.connect(port, source)
-            clients.setdefault(node_of(client), client)
-            if len(clients) == len(self.nodes):
-                break
-        return [clients[node.number] for node in self.nodes]
-
-    def wait_for_checks(self, nodes: Sequence[FakeNode] = ()) -> None:
-        goals = {node: node.checks + ENOUGH_CHECKS for node in nodes or self.nodes}
-        wait_until(lambda: all(node.checks >= goals[node] for node in goals), "health checks")
-
-
-def node_of(client: socket.socket) -> int | None:
-    """Returns None if the connection has been closed."""
-    with suppress(ConnectionError):
-        client.sendall(b"?")
-        return next(iter(client.recv(1)), None)
-    return None
-
-
-def with_dns(text: str, dns: FakeDns) -> str:
-    """Makes a configuration ask only `dns`."""
-    text = text.replace("parse-resolv-conf", f"nameserver test 127.0.0.1:{dns.port}")
-    return text.replace("libc,none", "none")
+from tests.py.support.proxy_rig import Rig, backend, node_of, with_dns
 
 
 @pytest.fixture
@@ -154,7 +79,7 @@ def test_write_for_a_silent_node_moves_on_within_half_a_second(rig: Rig) -> None
     ]
     text = proxy.configuration(backends, ("127.0.0.1", port))
     # A busy machine would distort a measurement of the delay.
-    assert int(re.findall(r"timeout connect (\d+)ms", text.partition("listen ready")[0])[-1]) < 500
+    assert int(re.findall(r"timeout connect (\d+)ms", text.partition("defaults")[0])[-1]) < 500
     rig.start_configuration(text, port)
     clients = [rig.connect(port, source) for source in range(1, 41)]
     assert set(map(node_of, clients)) == {healthy.number}
@@ -169,20 +94,76 @@ def test_proxies_choose_different_nodes_for_the_same_address(rig: Rig) -> None:
     assert len(chosen - {None}) > 1
 
 
-def test_clients_at_the_limit_do_not_starve_the_health_checks(rig: Rig) -> None:
+def test_full_proxy_refuses_clients_and_keeps_checking(rig: Rig) -> None:
     port = rig.start_proxy(max_connections=2)
+    rig.wait_for_checks()  # The connection with which the rig awaited the start has ended.
     served = [rig.connect(port), rig.connect(port)]
     nodes = list(map(node_of, served))
-    waiting = [rig.connect(port) for _ in range(2)]
+    assert None not in nodes
+    start = time.monotonic()
+    assert {node_of(client) for client in [rig.connect(port) for _ in range(200)]} == {None}
+    rig.wait_for_line(port, r"Refused 127\.1\.0\.1: the proxy has 2 connections")
+    # Each of HAProxy's threads may log once in 10 seconds.
+    assert rig.log(port).count("Refused") <= (os.cpu_count() or 1) * (
+        2 + (time.monotonic() - start) // 10
+    )
     rig.wait_for_checks()
-    assert list(map(node_of, served)) == nodes != [None, None]
-    waiting[0].sendall(b"?")
-    with pytest.raises(BlockingIOError):
-        waiting[0].setblocking(False)
-        waiting[0].recv(1)
-    for client in served:
+    assert list(map(node_of, served)) == nodes
+    served[0].close()
+    wait_until(lambda: node_of(rig.connect(port)) == nodes[0], "a free place")
+
+
+def test_long_outage_adds_the_nodes_that_cannot_be_checked(rig: Rig) -> None:
+    checked, failed, blocked = rig.nodes
+    failed.is_ready = False
+    port = rig.start_proxy(
+        [backend(checked), backend(failed), backend(blocked, http_port=rig.reserve_port())]
+    )
+    for node in (failed, blocked):
+        rig.wait_for_line(port, f"kvcluster/127.0.0.1:{node.port} is DOWN")
+    client = rig.connect(port)
+    assert node_of(client) == checked.number
+
+    start = time.monotonic()
+    checked.is_ready = False
+    rig.wait_for_line(port, f"kvcluster/127.0.0.1:{blocked.port} is UP")
+    # The 10 seconds begin at HAProxy's last check before `start`, which a busy machine delays.
+    assert time.monotonic() - start > 5
+    rig.wait_for_checks([checked])
+    assert node_of(client) == checked.number
+    reached = {node_of(rig.connect(port, source)) for source in range(100, 160)}
+    assert reached == {checked.number, blocked.number}
+
+
+def test_wrong_client_port_is_reported(rig: Rig) -> None:
+    good, wrong, status = rig.nodes[0], rig.reserve_port(), rig.reserve_port()
+    port = rig.start_command(
+        f"--nodes=127.0.0.1:{good.port},127.0.0.1:{wrong}",
+        f"--http-port={good.http_port},{rig.nodes[1].http_port}",
+        f"--status={status}",
+    )
+    assert f"the client port 127.0.0.1:{wrong} does not answer, but the HTTP" in rig.log(port)
+    rig.wait_for_line(port, f"client_port/127.0.0.1:{wrong} is DOWN.*Connection refused")
+    used = 'haproxy_backend_active_servers{proxy="kvcluster"} 1\n'
+    wait_until(lambda: used in read_page(status, "metrics"), "the metric")
+    assert f"127.0.0.1:{good.http_port}" in read_page(status, "")
+
+
+def test_log_has_the_reason_for_a_change_and_no_connections(rig: Rig) -> None:
+    port, node = rig.start_proxy(), rig.nodes[0]
+    for client in rig.client_of_each_node(port):
         client.close()
-    assert node_of(waiting[1]) == nodes[0]
+    node.is_ready = False
+    rig.wait_for_line(port, f'ready/127.0.0.1:{node.port} is DOWN.*503, info: "no leader"')
+    rig.wait_for_line(port, f"kvcluster/127.0.0.1:{node.port} is DOWN.*about ready/127.0.0.1")
+    lines = [line for line in rig.log(port).splitlines() if line[:1].isdigit()]
+    assert all(re.match(r"\S+ (Server|backend) ", line) for line in lines), lines
+
+
+def read_page(port: int, path: str) -> str:
+    opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+    with opener.open(f"http://127.0.0.1:{port}/{path}", timeout=HANG_SECONDS) as page:
+        return str(page.read().decode())
 
 
 def test_proxy_follows_a_name_and_outlasts_a_failure_of_dns(rig: Rig) -> None:
@@ -227,7 +208,7 @@ def test_tls_passes_through_to_a_real_cluster(rig: Rig, start_cluster: StartClus
         cluster.pause(node)
         assert wait_until(lambda: client.get("k"), "a read", retry_on=redis.RedisError) == b"v"
         cluster.resume(node)
-    assert "warning: no node" not in (rig.directory / f"{port}.log").read_text()
+    assert "warning:" not in rig.log(port)
 
 
 def test_command_warns_of_missing_http_ports_and_handles_signals(rig: Rig) -> None:
@@ -236,7 +217,7 @@ def test_command_warns_of_missing_http_ports_and_handles_signals(rig: Rig) -> No
     command = sys.executable, "-m", "kvcluster", "proxy", f"--listen={port}", *options
     process = rig.start(port, *command)
     assert node_of(rig.connect(port)) == 0
-    assert "no node answers on its HTTP port" in (rig.directory / f"{port}.log").read_text()
+    assert "warning: the HTTP port 127.0.0.1:" in rig.log(port)
 
     second = subprocess.run(command, capture_output=True, text=True, timeout=HANG_SECONDS)
     assert second.returncode != 0
@@ -269,6 +250,8 @@ def test_command_warns_if_it_exposes_a_local_node(rig: Rig) -> None:
         ((), "the nodes are missing"),
         (("--nodes=10.0.0.1,10.0.0.1",), "same HTTP address"),
         (("--nodes=10.0.0.1,10.0.0.2", "--http-port=1,2,3"), "one for each of the 2 nodes"),
+        (("--nodes=10.0.0.1,10.0.0.1", "--http-port=1,2"), "two nodes have the same address"),
+        (("--nodes=10.0.0.1", "--status=/run/status"), "invalid host"),
         (("--nodes=10.0.0.1:65500",), "invalid HTTP ports 65600"),
         (("--nodes=10.0.0.1", "--listen=7000:7000"), "invalid host '7000'"),
         (("--nodes=10.0.0.1 backup.",), "invalid host"),
@@ -287,30 +270,55 @@ def test_invalid_options(
 def test_haproxy_accepts_ipv6_addresses(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     monkeypatch.setenv("KVCLUSTER_NODES", "[fd00::1]:7000,fd00::2")
     text = kvcluster("proxy", "--print", "--listen=[::1]:6380").stdout
-    assert "server node1 [fd00::1]:7100" in text
+    assert "server fd00::1 [fd00::1]:7100" in text
     (tmp_path / "proxy.cfg").write_text(text)
     program = shutil.which("haproxy") or "/usr/sbin/haproxy"
     subprocess.run([program, "-c", "-f", tmp_path / "proxy.cfg"], check=True, capture_output=True)
 
 
-@pytest.mark.parametrize(
-    ("host", "expected"),
-    [
-        ("KV1", "10.0.0.1"),
-        ("kv2", "kv2.example.com"),
-        ("alias.example.com", "alias.example.com"),
-        ("unknown", None),
-    ],
-)
-def test_names_are_made_resolvable_for_haproxy(
-    host: str, expected: str | None, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    def look_up(name: str, *_: object, **__: object) -> list[tuple[object, ...]]:
-        if name == "unknown":
-            raise socket.gaierror
-        return [(0, 0, 0, "kv2.example.com", ())]
+@pytest.fixture
+def zone(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> dict[str, str]:
+    """The addresses by full name. `printer` is known from a source other than DNS."""
+    addresses = {"kv2.b.test.": "10.0.0.2", "kv3.dc.a.test.": "10.0.0.3", "redis.": "10.0.0.4"}
+
+    def look_up(name: str, *_: object) -> list[tuple[object, ...]]:
+        names = name, f"{name}.a.test.", f"{name}.b.test.", f"{name}."
+        known = {**addresses, "printer": "10.0.0.5"}
+        for each in filter(known.__contains__, names):
+            return [(0, 0, 0, "", (known[each], 0))]
+        raise socket.gaierror
 
     (tmp_path / "hosts").write_text("fd00::1 kv1\n\n10.0.0.1 db kv1 # kv2\n")
+    (tmp_path / "resolv.conf").write_text("nameserver 10.0.0.9\nsearch a.test b.test.\n")
     monkeypatch.setattr(proxy, "HOSTS_FILE", tmp_path / "hosts")
+    monkeypatch.setattr(proxy, "RESOLVER_FILE", tmp_path / "resolv.conf")
     monkeypatch.setattr(socket, "getaddrinfo", look_up)
-    assert proxy.resolvable_host(host) == expected
+    return addresses
+
+
+@pytest.mark.usefixtures("zone")
+@pytest.mark.parametrize(
+    ("hosts", "expected"),
+    [
+        ("KV1 fd00::2 printer", "10.0.0.1 fd00::2 10.0.0.5"),
+        ("kv2 kv3.dc kv2.b.test", "kv2.b.test kv3.dc.a.test kv2.b.test"),
+        ("future.b.test future.", "future.b.test future."),
+        ("kv2 future", "kv2.b.test future.b.test"),
+        ("redis stopped", "redis stopped"),
+        ("kv1 future", ""),
+    ],
+)
+def test_names_are_made_resolvable_for_haproxy(hosts: str, expected: str) -> None:
+    assert proxy.resolvable_hosts(hosts.split()) == (expected.split() or None)
+
+
+def test_command_waits_until_dns_knows_a_short_name(
+    zone: dict[str, str], monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    monkeypatch.setattr(time, "sleep", lambda _: zone.update({"late.a.test.": "10.0.0.6"}))
+    monkeypatch.setattr(signal, "signal", lambda *_: None)
+    cli_proxy.proxy(nodes="late,later", print_only=True)
+    output = capsys.readouterr()
+    assert "The proxy waits" in output.err
+    assert "ipv4@late.a.test:9001" in output.out
+    assert "ipv4@later.a.test:9001" in output.out

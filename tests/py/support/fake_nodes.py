@@ -53,7 +53,9 @@ class FakeNode:
     def _answer_check(self, client: socket.socket) -> None:
         if client.recv(4096).startswith(b"GET /readyz "):
             self.checks += 1
-            client.sendall(b"HTTP/1.0 %d Status\r\n\r\n" % (200 if self.is_ready else 503))
+            status, body = (200, b"ok\n") if self.is_ready else (503, b"no leader\n")
+            head = b"HTTP/1.0 %d Status\r\nContent-Length: %d\r\n\r\n" % (status, len(body))
+            client.sendall(head + body)
 
 
 class FakeDns:
