@@ -24,6 +24,11 @@ TABLES = {
         **{f"service/{fault}": title for fault, title in _FAULTS.items()},
         "timeouts/dead-host": "Dead host, with timeouts",
     },
+    "Redis behind HAProxy": {
+        "haproxy-10/dead-host": "Dead host, Sentinel at 10 s",
+        "haproxy-1/dead-host": "Dead host, Sentinel at 1 s",
+        "haproxy-10/cut-off": "Cut off, Sentinel at 10 s",
+    },
     "Redis": {
         "sentinel-30/dead-host": "Dead host, Sentinel at 30 s",
         "sentinel-5/dead-host": "Dead host, Sentinel at 5 s",

@@ -29,7 +29,7 @@ from tests.campaigns.harness.jobs.stores import (
     wait_for,
 )
 from tests.campaigns.harness.processes import in_background
-from tests.campaigns.outages import latency
+from tests.campaigns.outages import latency, redis_proxy
 from tests.campaigns.outages.clients import Client, Commands, environment, read_outputs
 from tests.campaigns.outages.service import Service
 
@@ -94,8 +94,13 @@ def _mark(event: str) -> float:
 def _start_store(stack: ExitStack, setup: str) -> Store:
     if setup == "redis":
         return SingleRedisStore(stack, Path.cwd())
-    if setup.startswith("sentinel"):
-        return RedisStore(stack, Path.cwd(), down_after_s=int(setup.partition("-")[2]))
+    kind, _, seconds = setup.partition("-")
+    if kind == "sentinel":
+        return RedisStore(stack, Path.cwd(), down_after_s=int(seconds))
+    if kind == "haproxy":
+        return RedisStore(
+            stack, Path.cwd(), down_after_s=int(seconds), max_lag_s=redis_proxy.MAX_LAG_SECONDS
+        )
     return ClusterStore(stack, Path.cwd(), chart_flags())
 
 
@@ -115,6 +120,8 @@ class _Trial:
         if setup == "proxy":
             self._proxy, self._hosts = Balancer(stack, self.store), [Balancer.HOST]
             self.node = self._proxy.current_node()
+        elif setup.startswith("haproxy"):
+            self._proxy, self._hosts = redis_proxy.RedisProxy(stack, self.store), [Balancer.HOST]
         elif isinstance(self.store, ClusterStore):
             self._service, self._hosts = Service(stack, self.store, {self.node}), [Service.HOST]
         self._lead()

@@ -20,12 +20,9 @@ class Balancer:
     HOST = "127.0.0.1"
 
     def __init__(self, stack: ExitStack, store: Store) -> None:
-        self._nodes = {f"{host}:{SENTINEL_PORT}": node for node, host in store.hosts.items()}
-        options = "--nodes", ",".join(self._nodes), "--listen", f"{self.HOST}:{SENTINEL_PORT}"
+        self._nodes = {host: node for node, host in store.hosts.items()}
         run("ip", "link", "set", "lo", "up")
-        stack.enter_context(
-            Process(*KVCLUSTER, "proxy", *options, "--max-connections=256", group=True)
-        )
+        stack.enter_context(Process(*self._command(), group=True))
         self.current_node()  # The first connection selects the node for all later ones.
 
     def current_node(self) -> int:
@@ -34,7 +31,12 @@ class Balancer:
         def ask() -> int | None:
             client = redis.Redis(self.HOST, SENTINEL_PORT, password=PASSWORD)
             with suppress(redis.RedisError), client:
-                return self._nodes[str(client.client_info()["laddr"])]
+                return self._nodes[str(client.client_info()["laddr"]).partition(":")[0]]
             return None
 
         return wait_for(ask, "the balancer")
+
+    def _command(self) -> list[str]:
+        nodes = ",".join(f"{host}:{SENTINEL_PORT}" for host in self._nodes)
+        options = "--nodes", nodes, "--listen", f"{self.HOST}:{SENTINEL_PORT}"
+        return [*KVCLUSTER, "proxy", *options, "--max-connections=256"]

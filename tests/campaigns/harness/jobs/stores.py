@@ -27,13 +27,13 @@ from tests.campaigns.harness.servers import redis_command
 
 SERVICE = "mymaster"
 SENTINEL_PORT = 26379
+REDIS_PORT = 6379
 HTTP_PORT = SENTINEL_PORT + HTTP_PORT_OFFSET
 # Both stores require a password on non-loopback addresses. The network is private to the trial.
 PASSWORD = "benchmark"
 NFT = "/usr/sbin/nft"  # The PATH of an ordinary user lacks this directory.
 
 _NODES = (1, 2, 3)
-_REDIS_PORT = 6379
 POLL_SECONDS = 0.25
 # The namespace still answers ARP. As behind a router, nothing reveals that the host has died.
 _DROP_ALL_PACKETS = """table ip dead {
@@ -217,11 +217,13 @@ class ClusterStore(Store):
 class RedisStore(Store):
     """Example 2 of the Sentinel documentation: a Redis server and a sentinel on each node."""
 
-    _DATA_PORT = _REDIS_PORT
+    _DATA_PORT = REDIS_PORT
 
-    def __init__(self, stack: ExitStack, folder: Path, *, down_after_s: int) -> None:
+    def __init__(
+        self, stack: ExitStack, folder: Path, *, down_after_s: int, max_lag_s: int = 10
+    ) -> None:
         super().__init__(stack, folder)
-        primary = f"{self.hosts[1]} {_REDIS_PORT}"
+        primary = f"{self.hosts[1]} {REDIS_PORT}"
         for node in _NODES:
             config = (
                 f"requirepass {PASSWORD}\n"
@@ -229,7 +231,7 @@ class RedisStore(Store):
                 "appendonly yes\n"
                 "appendfsync everysec\n"
                 "min-replicas-to-write 1\n"
-                "min-replicas-max-lag 10\n"
+                f"min-replicas-max-lag {max_lag_s}\n"
             ) + ("" if node == 1 else f"replicaof {primary}\n")
             self._start(node, "node", [*redis_command(), "redis.conf"], {"redis.conf": config})
         wait_for(lambda: all(map(self._is_replicating, _NODES)), "the Redis replicas")
@@ -251,7 +253,7 @@ class RedisStore(Store):
         return knows_peers and view["flags"] == "master" and self._is_replicating(node)
 
     def _is_replicating(self, node: int) -> bool:
-        match self._query(node, _REDIS_PORT, "ROLE"):
+        match self._query(node, REDIS_PORT, "ROLE"):
             case ["master", _, [_, _]] | ["slave", _, _, "connected", _]:
                 return True
         return False
