@@ -104,8 +104,10 @@ def init(
         _show_installation(nodes[0].directory.name)
     show.line("Then connect:")
     show.line(f"  . {shlex.quote(str(config.client / 'env.sh'))} && kvcluster status --wait 1m")
-    if not (add or is_loopback(names[0])):
-        addresses = shlex.quote(",".join(format_address(node.address) for node in nodes))
+    addresses = shlex.quote(",".join(format_address(node.address) for node in nodes))
+    if add:
+        show.line(f"Proxies do not learn of new members. Add {addresses} to their --nodes.")
+    elif not is_loopback(names[0]):
         show.line("Run a proxy on each application host, so that clients leave a host that dies:")
         show.line(f"  kvcluster proxy --nodes {addresses}")
 

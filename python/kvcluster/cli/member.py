@@ -23,6 +23,8 @@ upgrade_app = typer.Typer(
     cls=PlainGroup, help="Check and finish a rolling upgrade.", no_args_is_help=True
 )
 
+_UPDATE_PROXIES = "Proxies do not learn of this change. Add node {}'s address to their --nodes."
+
 DryRun = Annotated[bool, typer.Option("--dry-run", help="Describe the change without making it.")]
 MemberId = Annotated[int, typer.Argument(metavar="ID", help="ID of the member.")]
 NewNode = Annotated[
@@ -112,6 +114,7 @@ def move(
             admin.move_member(client, member, address, dry_run=True)  # Validates the arguments.
             _check_address(client, connection, member, address)
         show.line(admin.move_member(client, member, address, dry_run=dry_run))
+    show.note(_UPDATE_PROXIES.format(member))
 
 
 @upgrade_app.command(cls=PlainUsage)
@@ -189,6 +192,7 @@ def _join(
         if new.id in ids:
             raise KvError(f"node {new.id} already exists. Start the new node with another --id")
         show.line(f"the members will be {', '.join(map(str, sorted(ids - {old} | {new.id})))}")
+        show.note(_UPDATE_PROXIES.format(new.id))
         if dry_run:
             return
         peers = ",".join(member.address for member in members if member.connected)

@@ -131,7 +131,10 @@ def test_cli_replaces_and_removes_members(start_cluster: StartCluster, tmp_path:
         assert node.stdout is not None
         address = re.findall(r"127\.0\.0\.1:\d+", node.stdout.readline())[0]
         assert run(f"member add {address} --dry-run") == "the members will be 1, 2, 3, 4\n"
-        assert address in run(f"member replace 1 {address}")
+        arguments = f"member replace 1 {address} --nodes {','.join(cluster.nodes)}"
+        replaced = CliRunner().invoke(app, arguments, catch_exceptions=False)
+        assert address in replaced.stdout
+        assert "Add node 4's address to their --nodes" in replaced.stderr
         cluster.wait_for_removal(1)  # Its exit could interrupt the next command.
         assert address not in run("member remove 4")
     assert cluster.address(2) in run("member list")
