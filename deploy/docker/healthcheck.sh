@@ -1,6 +1,13 @@
 #!/bin/bash
 # Succeeds if the node in this container is alive and belongs to a cluster. It needs no leader.
 
+# A proxy is healthy once it listens, which HAProxy does before it starts its second process.
+if [[ $(tr '\0' ' ' </proc/1/cmdline) =~ ^[^\ ]*/haproxy\ |kvcluster\ proxy ]]; then
+  [[ $(pidof haproxy) == *" "* ]] && exit 0
+  echo "The proxy is starting. Its log says what it waits for"
+  exit 1
+fi
+
 # ask <host> <port> <request> <options of read>
 ask() {
   { printf '%b' "$3" >&0 && read -r -t 2 "${@:4}" reply; } 2>/dev/null <>"/dev/tcp/$1/$2"

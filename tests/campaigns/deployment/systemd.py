@@ -67,6 +67,7 @@ class Host:
 def boot(docker: Docker, name: str, artifacts: Path) -> Host:
     docker(
         *("run", "--detach", f"--name={name}", f"--hostname={name}", "--network=hosts"),
+        f"--network-alias={name}.example.com",
         # systemd needs these capabilities to set up the unit's mount and user namespaces.
         *("--cap-add=SYS_ADMIN", "--cap-add=SYS_PTRACE", "--security-opt=apparmor=unconfined"),
         *("--cgroupns=private", "--tmpfs=/run"),

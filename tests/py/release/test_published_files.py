@@ -42,7 +42,10 @@ def published(output: Path, suffix: str, directory: str) -> dict[str, str]:
 @pytest.fixture
 def compose_files(tmp_path: Path) -> dict[str, str]:
     files = published(tmp_path, "compose.tar.gz", f"kvcluster-{__version__}-compose")
-    assert set(files) == {"compose.yaml", "redis/compose.yaml", "redis/three-nodes.yaml"}
+    assert set(files) == {
+        "compose.yaml",
+        *(f"redis/{name}.yaml" for name in ("compose", "three-nodes", "three-hosts")),
+    }
     return files
 
 
@@ -81,6 +84,7 @@ def test_compose_files_say_how_to_create_their_secrets(compose_files: dict[str, 
         (secret["file"], text)
         for text in compose_files.values()
         for secret in yaml.safe_load(text).get("secrets", {}).values()
+        if "file" in secret
     ]
     assert secrets
     for path, text in secrets:

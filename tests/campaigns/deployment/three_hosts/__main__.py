@@ -1,164 +1,237 @@
-"""Follows docs/guides/three-hosts.md on four hosts, and lets the host of a node die.
+"""Follows docs/guides/three-hosts.md on four hosts, of which the first runs the application.
 
 The systemd campaign runs the guide's section on systemd.
 """
 
 import re
+import shutil
 import tempfile
 import time
+from collections.abc import Sequence
 from pathlib import Path
 
-from tests.campaigns.deployment.artifacts import argument_parser, find_artifact
+from tests.campaigns.deployment.artifacts import IMAGE, argument_parser, find_artifact
 from tests.campaigns.deployment.guide import Guide
-from tests.campaigns.deployment.redis_image.project import CLI, PASSWORD, WRITES
+from tests.campaigns.deployment.redis_image.project import CLI, EXAMPLE, PASSWORD, WRITES
 from tests.campaigns.deployment.terminal import Terminal
 from tests.campaigns.deployment.three_hosts.application import Application
-from tests.campaigns.deployment.three_hosts.network import NODES, Network, address, new_network
-from tests.campaigns.deployment.three_hosts.writer import CLIENTS
+from tests.campaigns.deployment.three_hosts.network import Network, address, name, new_network
 
-PREPARE, MOVE, PROXY = "Prepare the hosts", "Move the data", "Start the proxy"
-RESTART = "Restart a node or the proxy"
+GROW, LEAVE = "Grow to three hosts", "If the first host is not one of the three"
+BACKUPS, RESTORE, RESTART = "Schedule backups", "Restore a backup", "Restart a node"
+TLS = "Add TLS to three hosts"
 OUTAGE_SECONDS_MAX = 10
 ADMIN = "docker compose exec node kvcluster"
 
 
 class Site:
-    def __init__(self, network: Network, guide: Guide) -> None:
-        self.network = network
-        self.guide = guide
-        self.shell = network.application
-        self.application = Application(self.shell)
+    def __init__(self, network: Network, guide: Guide, members: Sequence[int]) -> None:
+        self.network, self.guide, self.members = network, guide, list(members)
+        self.application = Application(self.directory(1, "app"))
+        self.secret = self.follow(self.application.shell, GROW, 1)
 
-    def follow(self, host: Terminal, section: str, step: int, variant: int = 0) -> str:
-        """Runs a step as root. The home directories are siblings, so cp can replace scp."""
-        commands = self.guide.block(section, step, variant).replace("sudo ", "")
-        output = host(re.sub(r"(?m)^scp (.*) (\S+):$", r"cp \1 ../\2", commands))
+    def directory(self, host: int, path: str) -> Terminal:
+        home = self.network.hosts[host]
+        (home.directory / path).mkdir(exist_ok=True)
+        return Terminal(home.docker, home.directory / path)
+
+    def node(self, node: int) -> Terminal:
+        return self.directory(self.network.host_of[node], "kvcluster")
+
+    def follow(self, shell: Terminal, section: str, step: int = 0, variant: int = 0) -> str:
+        output = shell(f"HOME=$(dirname $PWD)\n{self.guide.block(section, step, variant)}")
         print(output)
         return output
 
-    def follow_and_compare(self, host: Terminal, section: str, step: int) -> None:
-        """Also checks that the output has the lines that the guide shows, apart from numbers."""
-        lines = re.sub(r"\d+", "0", self.follow(host, section, step)).splitlines()
-        shown = re.sub(r"\d+", "0", self.guide.block(section, step, 1)).splitlines()
-        assert set(shown) <= {*lines, "..."}, shown
+    def save_files(self, node: int) -> None:
+        """Keeps the guide's values for node 1, and its command for all nodes."""
+        text = self.guide.block(GROW, 2)
+        values = {
+            "REDIS_PASSWORD": PASSWORD,
+            "PEER_SECRET": self.secret,
+            "PEERS": ",".join(f"{n}@{name(n)}:9001" for n in self.members if n != node),
+        }
+        if node != 1:
+            values |= {"ID": str(node), "DNS_NAME": name(node), "VOLUME": "kvcluster"}
+            values["PRIVATE_IP"] = address(self.network.host_of[node])
+        for variable, value in values.items():
+            text, count = re.subn(f"(?m)^{variable}=.*", f"{variable}={value}", text)
+            assert count == 1, variable
+        directory = self.node(node).directory
+        (directory / ".env").write_text(f"{text}\n")
+        shutil.copy(EXAMPLE / "three-hosts.yaml", directory / "compose.yaml")
 
-    def save_compose_file(self, host: Terminal, section: str, step: int) -> None:
-        (host.directory / "compose.yaml").write_text(self.guide.block(section, step))
+    def wait_until_healthy(self, node: int) -> None:
+        lines = self.follow(self.node(node), GROW, 5).splitlines()
+        assert set(self.guide.block(GROW, 5, 1).splitlines()) <= {*lines, "..."}
+        assert len([line for line in lines if ".example.com:9001" in line]) == len(self.members)
+        self.application.wait_for_writes()
+
+    def check_outage(self, start: float, end: float) -> None:
+        """Checks that each client works again soon after a fault that lasted until `end`."""
+        for client, reply in self.application.wait_for_writes(since=end).items():
+            print(f"The client {client} works again after {reply - start:.1f} s")
+            assert reply - end < OUTAGE_SECONDS_MAX
 
 
 def start_one_node(site: Site) -> None:
-    site.shell("docker compose up --wait redis && docker compose up --detach")
-    site.shell.wait_for(f"{CLI} dbsize")
-    site.shell(f"({WRITES}) | {CLI}")
-    site.shell(f"{CLI} acl setuser reader on '>secret' '~*' +@read")
+    shell = site.application.shell
+    shell("docker compose up --wait redis")
+    shell.wait_for(f"{CLI} dbsize")
+    shell(f"docker compose up --detach; ({WRITES}) | {CLI}")
+    shell(f"{CLI} acl setuser reader on '>secret' '~*' +@read")
     site.application.wait_for_writes()
 
 
-def prepare_hosts(site: Site) -> None:
-    site.follow_and_compare(site.shell, PREPARE, 1)
-    site.follow(site.shell, PREPARE, 2)
-    for host in site.network.nodes.values():
-        site.follow(host, PREPARE, 3)
-        site.save_compose_file(host, PREPARE, 4)
+def grow(site: Site) -> None:
+    application = site.application
+    for node in site.members:
+        site.save_files(node)
+    for node in site.members[1:]:
+        site.follow(site.node(node), GROW, 3)
+    assert not site.node(1).succeeds("VOLUME=mistyped docker compose up --detach")
+    names = ",".join(map(name, site.members))
+    settings = site.guide.block(GROW, 4)
+    application.turn_node_into_proxy(re.sub(r"kv1\S+", names, settings))
+    start = time.monotonic()
+    site.follow(application.shell, GROW, 4, variant=1)
+    site.check_outage(start, time.monotonic())
+    site.wait_until_healthy(3)
+    assert application.redis_cli("--user reader --pass secret hget hash 7") == "7"
+    assert application.check_writes() == 0
 
-
-def move_data(site: Site) -> None:
-    hosts = site.network.nodes
-    site.follow(site.shell, MOVE, 1)
-    site.application.writes()  # The next container has a new log.
-
-    # The guide says how to recover from starting the nodes too early.
-    for host in hosts.values():
-        site.follow(host, MOVE, 3)
-    site.follow(hosts[1], MOVE, 4)
-    for host in hosts.values():
-        host("docker compose down --volumes")
-
-    site.follow_and_compare(hosts[1], MOVE, 2)
-    for host in hosts.values():
-        site.follow(host, MOVE, 3)
-    site.follow_and_compare(hosts[3], MOVE, 4)
-    old = site.shell("docker compose exec redis hostname --ip-address")
-    for node in NODES:
-        urls = f"redis://:{PASSWORD}@{old} rediss://{address(node)}:9001"
-        print(site.shell(f". kvcluster-config/client/env.sh; kvcluster diff {urls}"))
-
-
-def start_proxy(site: Site) -> None:
-    site.follow(site.shell, PROXY, 1)
-    site.save_compose_file(site.shell, PROXY, 2)
-    site.follow_and_compare(site.shell, PROXY, 3)
-    site.follow(site.shell, PROXY, 4)
-    site.application.wait_for_writes()
-    assert site.application.redis_cli("--user reader --pass secret hget hash 7") == "7"
-    assert site.application.check_writes() == 0
+    # The old published port leads to the proxy. The nodes' ports are private and need the password.
+    cli = f"docker run --rm {IMAGE} redis-cli -h {address(1)}"
+    assert site.node(2)(f"{cli} -a {PASSWORD} --no-auth-warning hget hash 7") == "7"
+    assert "NOAUTH" in site.node(2)(f"{cli} -p 9001 ping")
+    assert site.node(1)("docker compose port node 6379") == f"{address(1)}:9001"
 
 
 def restart_nodes(site: Site) -> None:
-    for host in site.network.nodes.values():
-        site.follow(host, RESTART, 0)
+    for node in site.members:
+        site.follow(site.node(node), RESTART)
         site.application.wait_for_writes()
     assert site.application.check_writes() == 0
 
 
-def replace_proxy(site: Site) -> None:
-    site.follow(site.shell, RESTART, 0, variant=1)
-    site.application.wait_for_writes()
-    assert site.application.check_writes() <= len(CLIENTS)
-
-
-def let_host_die(site: Site, *, is_leader: bool) -> None:
-    """The host of the application's node sends nothing more, and later returns."""
+def let_host_die(site: Site, *, is_leader: bool) -> int:
+    """The host of the application's node sends nothing more. Returns that node."""
+    if site.application.node() == 1:  # The application must survive, so it leaves its own host.
+        site.node(1)("docker compose stop")
+        site.application.wait_for_writes()
+        site.node(1)("docker compose start")
+        site.wait_until_healthy(1)
     node = site.application.node()
-    host = site.network.nodes[node]
-    host(f"{ADMIN} transfer {node if is_leader else node % len(NODES) + 1}")
+    site.node(node)(f"{ADMIN} transfer {node if is_leader else 1}")
     site.application.wait_for_writes()
     site.network.unplug(node)
     death = time.monotonic()
-    host("docker kill kvcluster-node-1")
-    for client, reply in site.application.wait_for_writes(since=death).items():
-        print(f"The client {client} works again after {reply - death:.1f} s")
-        assert reply - death < OUTAGE_SECONDS_MAX
+    site.node(node)("docker kill kvcluster-node-1")
+    site.check_outage(death, death)
     assert site.application.node() != node
     site.application.check_writes()
+    return node
 
+
+def follower_dies_and_returns(site: Site) -> None:
+    node = let_host_die(site, is_leader=False)
     site.network.plug_in(node)
-    site.follow(host, MOVE, 3)
-    site.follow(host, MOVE, 4)
+    site.node(node)("docker compose start")
+    site.wait_until_healthy(node)
 
 
-def leader_dies(site: Site) -> None:
-    let_host_die(site, is_leader=True)
+def leader_dies_and_is_replaced(site: Site) -> None:
+    node = let_host_die(site, is_leader=True)
+    site.network.point(node, 4)
+    site.save_files(node)
+    site.follow(site.node(node), GROW, 3)
+    site.wait_until_healthy(node)
+    log = "docker compose logs --no-log-prefix redis"
+    site.application.shell.wait_for(
+        f"{log} | grep 'kvcluster/{name(node)} is' | tail -1 | grep 'is UP.* 3 active'"
+    )
+    print(site.application.shell(f"{log} 2>/dev/null | grep -v '^\\[' | tail -12"))
+    site.application.check_writes()
+    site.application.finish_jobs()
 
 
-def follower_dies(site: Site) -> None:
-    let_host_die(site, is_leader=False)
+def back_up_and_restore(site: Site) -> None:
+    first, *others = (site.node(node) for node in reversed(site.members))
+    start = time.monotonic()
+    site.follow(first, BACKUPS)
+    first.wait_for("cp backups/*.kvbackup saved.kvbackup")
+    site.application.redis_cli("set discarded yes")
+    for shell in (first, *others):
+        site.follow(shell, RESTORE, 1)
+    site.follow(first, RESTORE, 2)
+    for shell in others:
+        site.follow(shell, RESTORE, 3)
+    for shell in (first, *others):
+        site.follow(shell, RESTORE, 4)
+    site.wait_until_healthy(1)
+    assert site.application.redis_cli("exists discarded") == "0"
+    site.application.check_writes(before=start)
 
 
-STAGES = (
-    start_one_node,
-    prepare_hosts,
-    move_data,
-    start_proxy,
-    restart_nodes,
-    replace_proxy,
-    leader_dies,
-    follower_dies,
-)
+def remove_first_node(site: Site) -> None:
+    site.follow(site.node(2), LEAVE, 1)
+    site.node(1)("docker compose down")
+    site.members.remove(1)
+    for node in site.members:
+        site.save_files(node)
+        site.follow(site.node(node), RESTART)
+    site.wait_until_healthy(2)
+    site.application.check_writes()
+    site.application.finish_jobs()
+
+
+def add_tls(site: Site) -> None:
+    page, shell = Guide("docs/runbooks/secured-setup.md"), site.application.shell
+    names = " ".join(map(name, site.members))
+    shell(re.sub(r"kv1.*\.com", names, page.block(TLS, 1)))
+    optional, required = page.block(TLS, 3), page.block(TLS, 5)
+    for number, node in enumerate(site.members, 1):
+        source = shell.directory / f"kvcluster-config/node-{number}"
+        site.node(node)(f"cp -r {source} .\n{page.block(TLS, 2).replace('sudo ', '')}")
+    mount = "--volume $PWD/kvcluster-config/client/ca.pem:/ca.pem"
+    cli = f"docker compose run --rm --no-deps {mount} app redis-cli -e -h redis"
+    for text in (optional, required):
+        for node in site.members:
+            (site.node(node).directory / "compose.override.yaml").write_text(text)
+            site.follow(site.node(node), RESTART)
+        shell.wait_for(f"{cli} --tls --cacert /ca.pem hget hash 7 | grep -x 7")
+        assert shell.succeeds(f"{cli} hget hash 7 | grep -x 7") == (text == optional)
+    site.follow(site.node(2), BACKUPS)
+    site.node(2).wait_for("ls backups/*.kvbackup")
+
+
+# The members and the stages of each run.
+RUNS = {
+    (1, 2, 3): (
+        start_one_node,
+        grow,
+        restart_nodes,
+        follower_dies_and_returns,
+        leader_dies_and_is_replaced,
+        back_up_and_restore,
+    ),
+    (1, 2, 3, 4): (start_one_node, grow, remove_first_node, add_tls),
+}
 
 
 def main() -> None:
     options = argument_parser(__doc__).parse_args()
     image = find_artifact(options.artifacts, "kvcluster-*-image-*")
     guide = Guide("docs/guides/three-hosts.md")
-    with (
-        tempfile.TemporaryDirectory() as scratch,
-        new_network(options.directory.resolve(), Path(scratch), image) as network,
-    ):
-        site = Site(network, guide)
-        for stage in STAGES:
-            stage(site)
-            print(f"ok: {stage.__name__}")
+    for members, stages in RUNS.items():
+        with (
+            tempfile.TemporaryDirectory() as scratch,
+            new_network(options.directory.resolve(), Path(scratch), image) as network,
+        ):
+            site = Site(network, guide, members)
+            for stage in stages:
+                stage(site)
+                print(f"ok: {stage.__name__}")
     unused = {block for block in guide.unused if block[0] != "With systemd"}
     assert not unused, f"These steps did not run: {unused}"
 

@@ -1,4 +1,4 @@
-"""The guide's application, which is writer.py in a Compose project."""
+"""The guide's application: writer.py and a BullMQ worker in a Compose project with one node."""
 
 import sysconfig
 import time
@@ -6,25 +6,24 @@ from collections import Counter
 from pathlib import Path
 from typing import NamedTuple
 
+import yaml
+
 from kvcluster.testing.waiting import wait_until
 from tests.campaigns.deployment.artifacts import IMAGE
 from tests.campaigns.deployment.redis_image.project import EXAMPLE, ONE_NODE, PASSWORD
 from tests.campaigns.deployment.terminal import Terminal
-from tests.campaigns.deployment.three_hosts.writer import CLIENTS
+from tests.campaigns.deployment.three_hosts.writer import CLIENTS, LISTS
 
-# Compose merges compose.yaml into this file, so the guide's settings take precedence.
-SERVICE = f"""
-name: app
-services:
-  app:
-    image: {IMAGE}
-    command: python -u /test/writer.py
-    healthcheck: {{disable: true}}
-    environment:
-      PYTHONPATH: /packages
-      REDIS_URL: redis://:{PASSWORD}@redis
-    volumes: ["{sysconfig.get_path("purelib")}:/packages:ro", "{Path(__file__).parent}:/test:ro"]
-"""
+URL = f"redis://:{PASSWORD}@redis"
+CLIENT = {
+    "image": IMAGE,
+    "healthcheck": {"disable": True},
+    "environment": {"PYTHONPATH": "/packages", "REDIS_URL": URL, "REDISCLI_AUTH": PASSWORD},
+    "volumes": [
+        f"{sysconfig.get_path('purelib')}:/packages:ro",
+        f"{Path(__file__).parents[1]}:/test:ro",
+    ],
+}
 
 
 class Write(NamedTuple):
@@ -35,18 +34,32 @@ class Write(NamedTuple):
 
 
 class Application:
-    def __init__(self, shell: Terminal) -> None:
-        self._shell = shell
-        self._writes: set[Write] = set()  # Includes those of earlier containers.
-        (shell.directory / "app.yaml").write_text(SERVICE)
-        shell(f"printf 'COMPOSE_FILE=app.yaml:compose.yaml\\nREDIS_PASSWORD={PASSWORD}\\n' >.env")
-        shell(f"cp '{EXAMPLE / ONE_NODE}' compose.yaml")
+    """Its two containers are never restarted, and their settings never change."""
 
-    def writes(self) -> set[Write]:
-        for line in self._shell.docker("logs", "app-app-1").splitlines():
-            client, number, called, acknowledged = line.split()
-            self._writes.add(Write(client, int(number), float(called), float(acknowledged)))
-        return self._writes
+    def __init__(self, shell: Terminal) -> None:
+        self.shell = shell
+        self._project = yaml.safe_load((EXAMPLE / ONE_NODE).read_text()) | {"name": "app"}
+        self._project["services"] |= {
+            "app": CLIENT | {"command": "python -u /test/three_hosts/writer.py"},
+            "jobs": CLIENT | {"command": f"python -u /test/redis_image/jobs.py {URL}"},
+        }
+        self._node = self._project["services"]["redis"]
+        self._node["command"] += ["--notify-keyspace-events", "Ex"]
+        self._node["ports"] = ["6379:6379"]
+        self._save()
+        shell(f"echo REDIS_PASSWORD={PASSWORD} >.env")
+
+    def turn_node_into_proxy(self, settings: str) -> None:
+        self._node |= yaml.safe_load(settings)
+        del self._node["volumes"]
+        self._save()
+
+    def _save(self) -> None:
+        (self.shell.directory / "compose.yaml").write_text(yaml.safe_dump(self._project))
+
+    def writes(self) -> list[Write]:
+        lines = map(str.split, self.shell.docker("logs", "app-app-1").splitlines())
+        return [Write(name, int(n), float(called), float(done)) for name, n, called, done in lines]
 
     def wait_for_writes(self, since: float | None = None) -> dict[str, float]:
         """Returns when each client first completed a write that began after `since`, or now."""
@@ -61,22 +74,29 @@ class Application:
 
     def redis_cli(self, command: str) -> str:
         """Runs a command through the proxy. It comes from the same address as the writes."""
-        options = "-e -h redis --tls --cacert /etc/redis-ca.pem"
-        password = "--env REDISCLI_AUTH=$(cat kvcluster-config/client/password)"
-        return self._shell(f"docker compose exec {password} app redis-cli {options} {command}")
+        return self.shell(f"docker compose exec app redis-cli -e -h redis {command}")
 
     def node(self) -> int:
         """Returns the node to which the proxy sends the application."""
         status = self.redis_cli("kv.status").splitlines()
         return int(status[status.index("id") + 1])
 
-    def check_writes(self) -> int:
+    def check_writes(self, before: float = float("inf")) -> int:
         """Checks that every acknowledged write is stored. Returns the number of repetitions."""
-        writes, repetitions = self.writes(), 0
-        for client in CLIENTS:
-            stored = Counter(map(int, self.redis_cli(f"lrange {client} 0 -1").split()))
+        writes = [write for write in self.writes() if write.acknowledged < before]
+        values = {name: self.redis_cli(f"lrange {name} 0 -1") for name in LISTS}
+        values["sessions"] = self.redis_cli("keys 'session:*'").replace("session:", "")
+        repetitions = 0
+        for client, numbers in values.items():
+            stored = Counter(map(int, numbers.split()))
             lost = {write.number for write in writes if write.client == client} - stored.keys()
             assert not lost, f"The client {client} has lost the writes {sorted(lost)}"
             repetitions += stored.total() - len(stored)
         print(f"All {len(writes)} acknowledged writes are stored, with {repetitions} repetitions")
         return repetitions
+
+    def finish_jobs(self) -> None:
+        """Stops the worker, which checks that every acknowledged job has run."""
+        self.shell("docker compose stop --timeout 90 jobs")
+        print(self.shell("docker logs --tail 1 app-jobs-1"))
+        assert self.shell("docker wait app-jobs-1") == "0"
