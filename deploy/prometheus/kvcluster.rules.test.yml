@@ -274,3 +274,108 @@ tests:
       - expr: sum by (instance) (ALERTS{alertname="KvclusterUncertainWrites", alertstate="firing"})
         eval_time: 2m
         exp_samples: [{labels: '{instance="a"}', value: 1}]
+
+  - name: a proxy without a node alerts, even if it still uses a dead one, but an election does not
+    interval: 1m
+    input_series:
+      - series: kvcluster_ready{job="kvcluster", instance="a"}
+        values: 1x5
+      - series: >-
+          haproxy_backend_active_servers{job="kvcluster-proxy", instance="p", proxy="kvcluster"}
+        values: 0+0x5
+      - series: >-
+          haproxy_backend_active_servers{job="kvcluster-proxy", instance="p", proxy="ready"}
+        values: 1x5
+      - series: >-
+          haproxy_backend_active_servers{job="kvcluster-proxy", instance="q", proxy="kvcluster"}
+        values: 1x5
+      - series: >-
+          haproxy_backend_active_servers{job="kvcluster-proxy", instance="q", proxy="ready"}
+        values: 0+0x5
+      - series: >-
+          haproxy_backend_active_servers{job="kvcluster-proxy", instance="r", proxy="kvcluster"}
+        values: 1x5
+      - series: >-
+          haproxy_backend_active_servers{job="kvcluster-proxy", instance="r", proxy="ready"}
+        values: 1 1 1 0 1 1
+    promql_expr_test:
+      - expr: sum by (alertname, instance) (ALERTS{alertname=~".*Proxy.*", alertstate="firing"})
+        eval_time: 3m
+        exp_samples:
+          - {labels: '{alertname="KvclusterProxyHasNoNode", instance="p"}', value: 1}
+          - {labels: '{alertname="KvclusterProxyHasNoNode", instance="q"}', value: 1}
+
+  - name: a proxy alerts if it uses or sees fewer nodes than are ready, but not while it catches up
+    interval: 1m
+    input_series:
+      - series: kvcluster_ready{job="kvcluster", instance="a"}
+        values: 1x5
+      - series: kvcluster_ready{job="kvcluster", instance="b"}
+        values: 1x5
+      - series: kvcluster_ready{job="kvcluster", instance="c"}
+        values: 1x5
+      - series: >-
+          haproxy_backend_active_servers{job="kvcluster-proxy", instance="p", proxy="kvcluster"}
+        values: 2x5
+      - series: >-
+          haproxy_backend_active_servers{job="kvcluster-proxy", instance="p", proxy="ready"}
+        values: 3x5
+      - series: >-
+          haproxy_backend_active_servers{job="kvcluster-proxy", instance="q", proxy="kvcluster"}
+        values: 3x5
+      - series: >-
+          haproxy_backend_active_servers{job="kvcluster-proxy", instance="q", proxy="ready"}
+        values: 2x5
+      - series: >-
+          haproxy_backend_active_servers{job="kvcluster-proxy", instance="r", proxy="kvcluster"}
+        values: 3 3 2 2 3 3
+      - series: >-
+          haproxy_backend_active_servers{job="kvcluster-proxy", instance="r", proxy="ready"}
+        values: 3 3 2 2 3 3
+    promql_expr_test:
+      - expr: sum by (alertname, instance) (ALERTS{alertname=~".*Proxy.*", alertstate="firing"})
+        eval_time: 3m
+        exp_samples:
+          - {labels: '{alertname="KvclusterProxyMissesNodes", instance="p"}', value: 1}
+          - {labels: '{alertname="KvclusterProxyMissesNodes", instance="q"}', value: 1}
+
+  - name: unready nodes, other clusters and other sections or HAProxies raise no proxy alert
+    interval: 1m
+    input_series:
+      - series: kvcluster_ready{job="kvcluster", instance="a"}
+        values: 1x5
+      - series: kvcluster_ready{job="kvcluster", instance="b"}
+        values: 0+0x5
+      - series: kvcluster_ready{job="other", instance="a"}
+        values: 1x5
+      - series: kvcluster_ready{job="other", instance="b"}
+        values: 1x5
+      - series: >-
+          haproxy_backend_active_servers{job="kvcluster-proxy", instance="p", proxy="kvcluster"}
+        values: 1x5
+      - series: >-
+          haproxy_backend_active_servers{job="kvcluster-proxy", instance="p", proxy="ready"}
+        values: 1x5
+      - series: >-
+          haproxy_backend_active_servers{job="kvcluster-proxy", instance="p", proxy="status"}
+        values: 0+0x5
+      - series: >-
+          haproxy_backend_active_servers{job="other-proxy", instance="q", proxy="kvcluster"}
+        values: 0+0x5
+      - series: up{job="other-proxy", instance="r"}
+        values: 0+0x5
+    promql_expr_test:
+      - expr: sum by (alertname, instance) (ALERTS{alertname=~".*Proxy.*", alertstate="firing"})
+        eval_time: 4m
+        exp_samples: []
+
+  - name: a proxy that cannot be scraped alerts
+    interval: 1m
+    input_series:
+      - series: up{job="kvcluster-proxy", instance="p"}
+        values: 0+0x5
+    promql_expr_test:
+      - expr: sum by (alertname, instance) (ALERTS{alertname=~".*Proxy.*", alertstate="firing"})
+        eval_time: 3m
+        exp_samples:
+          - {labels: '{alertname="KvclusterProxyDown", instance="p"}', value: 1}

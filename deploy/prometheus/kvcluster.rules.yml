@@ -1,5 +1,6 @@
-# Alerts for one cluster, described in docs/runbooks/monitoring.md. Every selector has the same job
-# matcher. Replace it if your scrape job has another name. The server computes kvcluster_warning.
+# Alerts for one cluster, described in docs/runbooks/monitoring.md. If your nodes' scrape job has
+# another name, replace it in every job matcher. The proxies' job must have the same name with the
+# suffix -proxy. The server computes kvcluster_warning.
 groups:
   - name: kvcluster.rules
     rules:
@@ -12,6 +13,12 @@ groups:
         expr: >-
           kvcluster_free_disk_bytes{job="kvcluster"}
           - kvcluster_required_disk_bytes{job="kvcluster"}
+      # The nodes that a proxy both uses and sees as ready. While it sees none as ready, its section
+      # `kvcluster` can still count nodes that have failed.
+      - record: instance:haproxy_usable_nodes:min
+        expr: >-
+          min without (proxy)
+          (haproxy_backend_active_servers{job="kvcluster-proxy", proxy=~"kvcluster|ready"})
 
   - name: kvcluster.alerts
     rules:
@@ -56,6 +63,38 @@ groups:
           description: >-
             The node is joining, catching up or cut off from the leader. Its /readyz endpoint gives
             the reason.
+      - alert: KvclusterProxyHasNoNode
+        expr: instance:haproxy_usable_nodes:min{job="kvcluster-proxy"} == 0
+        for: 30s
+        labels:
+          severity: critical
+        annotations:
+          summary: The proxy {{ $labels.instance }} has no ready node.
+          description: >-
+            Run `kvcluster status`. If the cluster is healthy, read the proxy's log. Check its list
+            of nodes, and that it can reach their client and HTTP ports.
+      - alert: KvclusterProxyMissesNodes
+        # The delay outlasts a DNS cache that has the old address of a node.
+        expr: >-
+          (instance:haproxy_usable_nodes:min{job="kvcluster-proxy"} > 0)
+          < on (job) group_left () label_replace(
+          sum by (job) (kvcluster_ready{job="kvcluster"}), "job", "$1-proxy", "job", "(.*)")
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: The proxy {{ $labels.instance }} has only {{ $value }} of the ready nodes.
+          description: >-
+            Read the proxy's log. Check its list of nodes, and that it can reach their client and
+            HTTP ports.
+      - alert: KvclusterProxyDown
+        expr: up{job="kvcluster-proxy"} == 0
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: Prometheus cannot scrape the proxy {{ $labels.instance }}.
+          description: Check that the proxy runs, and that Prometheus can reach its --status port.
       - alert: KvclusterDiverged
         expr: sum by (job) (increase(kvcluster_hash_mismatches_total{job="kvcluster"}[10m])) > 0
         labels:
@@ -84,7 +123,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: Member {{ $labels.member }} is {{ $value | humanize }} entries behind the leader.
+          summary: Member {{ $labels.member }} has not caught up with the leader for 5 minutes.
           description: Check its disk and network, unless it is new and still copying the data.
       - alert: KvclusterFrequentElections
         # Uses the highest term in the cluster, because a node's own term jumps when it joins.

@@ -13,3 +13,7 @@ scrape_configs:
     # tls_config: {ca_file: ca.pem, cert_file: client.pem, key_file: client.key}
     static_configs:
       - targets: ["10.0.0.1:9101", "10.0.0.2:9101", "10.0.0.3:9101"]
+  # Proxies that were started with --status HOST:8404. Delete this job if you have none.
+  - job_name: kvcluster-proxy
+    static_configs:
+      - targets: ["10.0.0.4:8404"]

@@ -11,7 +11,7 @@ import shutil
 import subprocess
 import tempfile
 from collections.abc import Iterator
-from contextlib import contextmanager, suppress
+from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 from typing import Any
 from urllib.parse import urlencode
@@ -27,7 +27,7 @@ from kvcluster.testing.waiting import wait_until
 from tests.campaigns.harness import ROOT
 from tests.campaigns.harness.commands import KVCLUSTER
 from tests.campaigns.harness.packages import unpack_debian
-from tests.campaigns.harness.processes import Process
+from tests.campaigns.harness.processes import Process, free_port
 
 DEPLOY = ROOT / "deploy"
 VARIABLES = {"$job": "kvcluster", "$instance": ".*", "$__rate_interval": "1m", "$__range": "5m"}
@@ -61,7 +61,7 @@ class Prometheus:
 
 @contextmanager
 def run_prometheus(
-    folder: Path, ports: list[int], authority: Authority, certificate: Certificate
+    folder: Path, ports: list[int], proxy_port: int, authority: Authority, certificate: Certificate
 ) -> Iterator[Prometheus]:
     unpack_debian(folder, "prometheus")
     rules = (DEPLOY / "prometheus/kvcluster.rules.yml").read_text()
@@ -77,6 +77,7 @@ def run_prometheus(
         },
         "static_configs": [{"targets": [f"127.0.0.1:{port}" for port in ports]}],
     }
+    config["scrape_configs"][1]["static_configs"] = [{"targets": [f"127.0.0.1:{proxy_port}"]}]
     (folder / "prometheus.yml").write_text(yaml.safe_dump(config))
     port = ReservedPort()
     address = f"127.0.0.1:{port.number}"
@@ -96,6 +97,25 @@ def check_dashboard(prometheus: Prometheus) -> None:
     print(f"all {len(queries)} dashboard queries return data", flush=True)
 
 
+def proxy(nodes: list[str], http_ports: list[int], listen: int, status: int) -> Process:
+    options = [f"--nodes={','.join(nodes)}", f"--http-port={','.join(map(str, http_ports))}"]
+    options += [f"--listen={listen}", f"--status=127.0.0.1:{status}"]
+    return Process(*KVCLUSTER, "proxy", *options, group=True)
+
+
+def check_proxy(
+    nodes: list[str], http_ports: list[int], listen: int, status: int, prometheus: Prometheus
+) -> None:
+    prometheus.expect("no proxy", "ProxyDown")
+    with proxy(nodes[:2], http_ports[:2], listen, status):
+        prometheus.expect("proxy with an incomplete list", "ProxyMissesNodes")
+    with free_port() as closed:
+        with proxy([f"127.0.0.1:{closed}"], [closed], listen, status):
+            prometheus.expect("proxy with only a dead node", "ProxyHasNoNode")
+        with proxy(nodes, [*http_ports[:2], closed], listen, status):
+            prometheus.expect("proxy that cannot reach an HTTP port", "ProxyMissesNodes")
+
+
 def check_availability(cluster: LocalCluster, prometheus: Prometheus) -> None:
     follower = cluster.followers()[0]
     cluster.pause(follower)
@@ -106,7 +126,7 @@ def check_availability(cluster: LocalCluster, prometheus: Prometheus) -> None:
     prometheus.expect("restarted with an empty directory")
     cluster.assert_hashes_equal()
     cluster.partition([1], [2], [3])
-    prometheus.expect("lost quorum", "NoLeader", "NodeNotReady")
+    prometheus.expect("lost quorum", "NoLeader", "NodeNotReady", "ProxyHasNoNode")
     cluster.heal()
     prometheus.expect("healed")
 
@@ -142,7 +162,13 @@ def run(folder: Path) -> None:
     )
     cluster.client_options |= authority.client_options(client)
     targets = [port.number for port in ports.values()]
-    with cluster, run_prometheus(folder, targets, authority, client) as prometheus:
+    with ExitStack() as stack:
+        listen, status = (stack.enter_context(free_port()) for _ in range(2))
+        stack.enter_context(cluster)
+        prometheus = stack.enter_context(run_prometheus(folder, targets, status, authority, client))
+        nodes = [cluster.address(node) for node in ports]
+        check_proxy(nodes, targets, listen, status, prometheus)
+        stack.enter_context(proxy(nodes, targets, listen, status))
         prometheus.expect("new cluster")
         backup = [*KVCLUSTER, "backup", f"{folder}/backups/"]
         backup += [f"--nodes={cluster.address(1)}", f"--cacert={authority.file}"]
@@ -162,7 +188,7 @@ def run(folder: Path) -> None:
                 connection.auth("wrong", "nobody")
         prometheus.expect("wrong passwords", "CertificateExpiring", "AuthFailures")
         cluster.kill_all()
-        prometheus.expect("all nodes killed", "Down", "NodeDown", "AuthFailures")
+        prometheus.expect("all nodes killed", "Down", "NodeDown", "ProxyHasNoNode", "AuthFailures")
 
 
 if __name__ == "__main__":
