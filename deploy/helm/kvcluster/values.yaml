@@ -84,15 +84,18 @@ service:
   port: 6379
   annotations: {}
 
-# HAProxy on every host, behind the Service. Without it, many clients hang if a member's host dies.
+# HAProxy on each Linux host, behind the Service. Without it, clients hang if a member's host dies.
 # A host without a ready proxy cannot reach the Service, so the members' placement does not apply.
 proxy:
   enabled: false
   # A full image name. By default, new proxies use the members' image, and running ones keep theirs.
   # `helm template` cannot see running proxies. Set this so that an upgrade does not restart them.
   image: ""
-  # The most client connections of one host. Further clients wait.
+  # The most client connections of one host. Further clients are refused.
   maxConnections: 8000
+  # How long a stopping proxy keeps serving. Keep it above the terminationGracePeriodSeconds of your
+  # workers, which is 30 by default, so that they can finish their jobs when their host shuts down.
+  shutdownSeconds: 35
   resources:
     requests: {cpu: 50m, memory: 64Mi}
     limits: {memory: 512Mi}
@@ -110,15 +113,15 @@ networkPolicy:
   # Access to the data. The default is every pod in the release's namespace.
   clients:
     - podSelector: {}
-  # Access to /metrics and /status. The default is every pod in the cluster.
+  # Access to the metrics and status pages. The default is every pod in the cluster.
   monitors:
     - namespaceSelector: {}
 
-# A ServiceMonitor and a PrometheusRule with the alerts. Requires the Prometheus Operator.
+# A ServiceMonitor, a PodMonitor for the proxies, and the alerts. Requires the Prometheus Operator.
 monitoring:
   enabled: false
   interval: 15s
-  # Labels by which your Prometheus selects both resources.
+  # Labels by which your Prometheus selects these resources.
   labels: {}
 
 # Set either `url` or `claim` to schedule backups. They go into a subdirectory named after the

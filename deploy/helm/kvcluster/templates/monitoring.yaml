@@ -28,11 +28,28 @@ spec:
         keySecret: {name: {{ $secret }}, key: tls.key}
         {{- end }}
       {{- end }}
+{{- if (.Values.proxy).enabled }}
+---
+apiVersion: monitoring.coreos.com/v1
+kind: PodMonitor
+metadata:
+  {{- toYaml $metadata | nindent 2 }}
+spec:
+  selector:
+    matchLabels:
+      {{- include "kvcluster.proxyLabels" . | nindent 6 }}
+  podMetricsEndpoints:
+    - port: status
+      interval: {{ .Values.monitoring.interval }}
+      relabelings:
+        - {action: replace, targetLabel: job, replacement: {{ $job }}-proxy}
+        - {action: replace, targetLabel: instance, sourceLabels: [__meta_kubernetes_pod_name]}
+{{- end }}
 ---
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:
   {{- toYaml $metadata | nindent 2 }}
 spec:
-  {{- .Files.Get "files/kvcluster.rules.yml" | replace `job="kvcluster"` (printf "job=%q" $job) | nindent 2 }}
+  {{- .Files.Get "files/kvcluster.rules.yml" | replace `job="kvcluster` (print `job="` $job) | nindent 2 }}
 {{- end }}

@@ -16,6 +16,6 @@ spec:
   ingress:
     - ports: [{port: 9001}]
       from: {{ append (.Values.networkPolicy.clients | default list) $own | toJson }}
-    - ports: [{port: 9101}]
+    - ports: [{port: 9101}, {port: 8404}]
       from: {{ append (.Values.networkPolicy.monitors | default list) $own | toJson }}
 {{- end }}

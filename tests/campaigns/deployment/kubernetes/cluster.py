@@ -49,6 +49,11 @@ class Kubernetes(Machine):
     def reconnect(self, host: str) -> None:
         self.shell(f"ip link set {host} master lan")
 
+    def announce_shutdown(self, host: str) -> None:
+        """Sends the signal of logind that makes a kubelet stop its pods."""
+        manager = "/org/freedesktop/login1 org.freedesktop.login1.Manager"
+        self.hosts[host].shell(f"busctl emit {manager} PrepareForShutdown b true")
+
     def kill(self, host: str) -> None:
         """Stops a host so that none of its connections is reset."""
         self.shell(f"ip link delete {host}")

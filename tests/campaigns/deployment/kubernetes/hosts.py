@@ -1,9 +1,12 @@
 """Takes hosts away from a release of three members, under an application that uses the proxy."""
 
+from datetime import UTC, datetime
+
 import pytest
 
 from tests.campaigns.deployment.guide import Guide
-from tests.campaigns.deployment.kubernetes.load import Load, under_load
+from tests.campaigns.deployment.kubernetes import proxy
+from tests.campaigns.deployment.kubernetes.load import MAX_GAP_SECONDS, WRITERS, Load, under_load
 from tests.campaigns.deployment.kubernetes.release import Release, eventually
 from tests.campaigns.harness import CommandError
 
@@ -41,6 +44,34 @@ def drain_hosts(release: Release) -> None:
         release.wait_until_healthy(3)
         assert members.isdisjoint(release.pods("member", "{.items[*].metadata.uid}"))
     load.check_orderly(restarts=3)
+
+
+def shut_down_host(release: Release) -> None:
+    """The application uses all of Kubernetes' default grace period, for old and new connections."""
+    kube, host, grace_seconds = release.kube, release.spare_host(), 30
+    load = Load(release, WRITERS, celery=False)
+    load.start(6379, grace_seconds)
+    begin = datetime.now(UTC)
+    kube.announce_shutdown(host)
+    log = kube.shell("kubectl logs daemonset/load --follow --timestamps")
+    assert "-error" not in log, log[-2000:]
+    last_writes = {writer: when for when, writer, _ in map(str.split, log.splitlines())}
+    for writer in WRITERS:
+        seconds = (datetime.fromisoformat(last_writes[writer]) - begin).total_seconds()
+        print(f"    {writer}: last write {seconds:.1f} s after the start of the shutdown")
+        assert seconds > grace_seconds - MAX_GAP_SECONDS
+    load.stop()
+    eventually(lambda: not proxy.all_ready(release), "the end of the proxy")
+    kube.kill(host)
+    kube.boot(host)
+    kube.wait_for_host(host)
+
+    def has_new_proxy() -> bool:
+        kube.shell(_command("Shut down a host", 0, host))
+        return proxy.all_ready(release)
+
+    eventually(has_new_proxy, "a new proxy")
+    kube.shell(f"kubectl rollout status daemonset/{release.name}-proxy --timeout 5m")
 
 
 def cut_off_host(release: Release) -> None:

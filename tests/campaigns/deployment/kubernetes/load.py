@@ -39,7 +39,8 @@ class Load:
         self.repeated = 0
         self.max_lost_jobs = 0  # In addition to those that Celery drops.
 
-    def start(self, port: int) -> None:
+    def start(self, port: int, grace_seconds: int = 1) -> None:
+        """The writers ignore SIGTERM, so they continue for `grace_seconds` after it."""
         name = self._release.name
         password = {"secretKeyRef": {"name": f"{name}-auth", "key": "password"}}
         variables = [
@@ -57,7 +58,7 @@ class Load:
         secrets = [{"secret": {"name": f"{name}-{kind}"}} for kind in ("auth", "client-tls")]
         pod = {
             "nodeSelector": {"kubernetes.io/hostname": self._release.spare_host()},
-            "terminationGracePeriodSeconds": 1,
+            "terminationGracePeriodSeconds": grace_seconds,
             "containers": [container | {"env": variables} for container in containers],
             "volumes": [
                 {"name": "secrets", "projected": {"sources": secrets}},

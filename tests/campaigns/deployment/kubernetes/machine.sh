@@ -93,6 +93,25 @@ EOF
   start coredns
 }
 
+# The kubelet stops its pods in order only if logind lets it delay a shutdown.
+start_logind() {
+  mkdir -p /run/dbus /run/systemd/logind.conf.d
+  printf '%s\n' '[Login]' InhibitDelayMaxSec=90 NAutoVTs=0 ReserveVT=0 \
+    >/run/systemd/logind.conf.d/zz-kubelet.conf
+  cat >dbus.conf <<EOF
+<busconfig>
+  <listen>unix:path=/run/dbus/system_bus_socket</listen>
+  <policy context="default">
+    <allow own="*"/> <allow send_destination="*"/> <allow receive_sender="*"/>
+  </policy>
+</busconfig>
+EOF
+  start dbus-daemon --config-file dbus.conf
+  timeout 60 sh -c 'until busctl list; do sleep 1; done'
+  PATH=/lib/systemd start systemd-logind
+  timeout 60 sh -c 'until systemd-inhibit --list; do sleep 1; done'
+}
+
 start_host() {
   mkdir -p cni
   cat >cni/bridge.conf <<EOF
@@ -120,6 +139,8 @@ resolvConf: ""
 failSwapOn: false
 oomScoreAdj: 0
 syncFrequency: 10s
+shutdownGracePeriod: 60s
+shutdownGracePeriodCriticalPods: 10s
 evictionHard: {nodefs.available: 1Gi}
 imageGCHighThresholdPercent: 100
 volumePluginDir: /run/volume-plugins
@@ -137,6 +158,7 @@ EOF
     start_control_plane
     start_dns
   else
+    start_logind
     start_host
   fi
 } >&2

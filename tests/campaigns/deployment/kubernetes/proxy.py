@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator
 from contextlib import contextmanager
+from functools import partial
 
 from tests.campaigns.deployment.artifacts import IMAGE
 from tests.campaigns.deployment.kubernetes.load import WRITERS, under_load
@@ -10,20 +11,37 @@ from tests.campaigns.deployment.kubernetes.release import Release, eventually
 _IDENTITY = '{.items[*].metadata.uid} {..restartCount} {..conditions[?(@.type=="Ready")]}'
 
 
-def _all_ready(release: Release) -> bool:
+def all_ready(release: Release) -> bool:
     return release.pods("proxy", "{..ready}") == ["true"] * len(release.kube.hosts)
 
 
 @contextmanager
 def unchanged(release: Release) -> Iterator[None]:
     """Checks that every proxy stays ready during the block, and that none restarts."""
-    eventually(lambda: _all_ready(release), "the end of replaced proxies")
+    eventually(lambda: all_ready(release), "the end of replaced proxies")
     before = release.pods("proxy", _IDENTITY)
     yield
     assert release.pods("proxy", _IDENTITY) == before
 
 
+def export_metrics(release: Release, members: int = 3) -> None:
+    """Every proxy counts exactly the members, although its list has five names."""
+    expected = [
+        f'haproxy_backend_active_servers{{proxy="{section}"}} {members}'
+        for section in ("kvcluster", "ready")
+    ]
+    eventually(lambda: all_ready(release), "the end of replaced proxies")
+    for pod in release.pods("proxy", "{.items[*].metadata.name}"):
+        fetch = f"kubectl get --raw /api/v1/namespaces/default/pods/{pod}:8404/proxy/metrics"
+        eventually(partial(_prints, release, fetch, expected), f"the metrics of {pod}")
+
+
+def _prints(release: Release, command: str, lines: list[str]) -> bool:
+    return set(lines) <= set(release.kube.shell(command).splitlines())
+
+
 def turn_on_and_roll_back(release: Release) -> None:
+    eventually(lambda: not release.pods("proxy", "{..uid}"), "the end of earlier proxies")
     members = release.pods("member", _IDENTITY)
     # As the runbook says, only open connections work while the first proxies start.
     with under_load(release, writers=("default", "patient")) as load:
@@ -80,7 +98,7 @@ def stop_all_members(release: Release) -> None:
         eventually(lambda: not release.pods("member", "{..uid}"), "the end of the members")
     proxies = "pods -l app.kubernetes.io/component=proxy"
     kube.shell(f"kubectl delete {proxies} --field-selector spec.nodeName={host}")
-    eventually(lambda: _all_ready(release), "a new proxy")
+    eventually(lambda: all_ready(release), "a new proxy")
     with unchanged(release):
         kube.shell(f"kubectl scale statefulset {release.name} --replicas 3")
         release.wait_until_healthy(3)

@@ -6,6 +6,7 @@ from pathlib import Path
 from kvcluster.testing.waiting import wait_until
 from tests.campaigns.deployment.kubernetes.cluster import Kubernetes
 from tests.campaigns.harness import ROOT, CommandError
+from tests.campaigns.upgrade.old_release import LAST_RELEASE
 
 CHART = ROOT / "deploy" / "helm" / "kvcluster"
 VALUES = Path(__file__).with_name("values.yaml")
@@ -13,6 +14,10 @@ SMALL_HOSTS = (
     "spread.hosts=preferred,resources.requests.cpu=50m,"
     "resources.requests.memory=256Mi,resources.limits.memory=1Gi"
 )
+
+
+def old_chart() -> Path:
+    return LAST_RELEASE.source() / CHART.relative_to(ROOT)
 
 
 def eventually(condition: Callable[[], object], what: str) -> None:

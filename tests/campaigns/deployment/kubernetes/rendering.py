@@ -1,12 +1,14 @@
 """Checks of the chart's output and errors, which start no pod."""
 
+import re
 from typing import Any
 
 import pytest
 import yaml
 
 from tests.campaigns.deployment.artifacts import IMAGE
-from tests.campaigns.deployment.kubernetes.release import CHART, VALUES, Release
+from tests.campaigns.deployment.kubernetes.release import CHART, VALUES, Release, old_chart
+from tests.campaigns.deployment.old_artifacts import OLD_IMAGE
 from tests.campaigns.harness import CommandError
 
 DIGEST = f"sha256:{'1' * 64}"
@@ -88,6 +90,39 @@ def render_storage_class(release: Release) -> None:
         claim = specs["StatefulSet"]["volumeClaimTemplates"][0]["spec"]
         assert claim.get("storageClassName") == expected, values
         assert specs["PersistentVolumeClaim"] == claim, values
+
+
+def _render_with_proxy(release: Release, values: str) -> dict[str, Any]:
+    """Returns the spec of each kind of resource."""
+    resources = yaml.safe_load_all(release.render(f"proxy.enabled=true,{values}"))
+    return {resource["kind"]: resource.get("spec") for resource in resources}
+
+
+def render_proxy(release: Release) -> None:
+    specs = _render_with_proxy(release, "proxy.nodeSelector.pool=a,proxy.shutdownSeconds=100")
+    pod = specs["DaemonSet"]["template"]["spec"]
+    assert pod["nodeSelector"] == {"kubernetes.io/os": "linux", "pool": "a"}
+    assert pod["containers"][0]["lifecycle"]["preStop"]["exec"]["command"] == ["sleep", "100"]
+    assert pod["terminationGracePeriodSeconds"] > 100
+    old, new = (
+        _render_with_proxy(each, f"proxy.image={OLD_IMAGE}")["DaemonSet"]
+        for each in (Release(release.kube, release.name, old_chart()), release)
+    )
+    assert new == old
+
+
+def render_proxy_alerts(release: Release) -> None:
+    """The alerts select exactly the release's two jobs, and Prometheus can reach the proxies."""
+    specs = _render_with_proxy(release, "monitoring.enabled=true")
+    (members,) = specs["ServiceMonitor"]["endpoints"]
+    (proxies,) = specs["PodMonitor"]["podMetricsEndpoints"]
+    jobs = [endpoint["relabelings"][0]["replacement"] for endpoint in (members, proxies)]
+    assert jobs == ["default/kvcluster", "default/kvcluster-proxy"]
+    assert set(re.findall(r'job="(.*?)"', str(specs["PrometheusRule"]))) == set(jobs)
+    pod = specs["DaemonSet"]["template"]
+    assert specs["PodMonitor"]["selector"] == specs["DaemonSet"]["selector"]
+    ports = {port["name"]: port["containerPort"] for port in pod["spec"]["containers"][0]["ports"]}
+    assert {"port": ports[proxies["port"]]} in specs["NetworkPolicy"]["ingress"][1]["ports"]
 
 
 def render_two_copies(release: Release) -> None:

@@ -1,7 +1,6 @@
 """The procedures of docs/runbooks/kubernetes.md. Each step builds on the previous ones."""
 
 from datetime import UTC, datetime
-from pathlib import Path
 
 import pytest
 
@@ -9,9 +8,15 @@ from tests.campaigns.deployment.artifacts import IMAGE
 from tests.campaigns.deployment.kubernetes import application, hosts, proxy, rendering
 from tests.campaigns.deployment.kubernetes.cluster import CLAIM, CONTROL_ADDRESS
 from tests.campaigns.deployment.kubernetes.load import under_load
-from tests.campaigns.deployment.kubernetes.release import CHART, VALUES, Release, eventually
-from tests.campaigns.deployment.old_artifacts import NEW_LEVEL, OLD_LEVEL
-from tests.campaigns.harness import ROOT, VERSION, CommandError
+from tests.campaigns.deployment.kubernetes.release import (
+    CHART,
+    VALUES,
+    Release,
+    eventually,
+    old_chart,
+)
+from tests.campaigns.deployment.old_artifacts import NEW_LEVEL, OLD_IMAGE, OLD_LEVEL
+from tests.campaigns.harness import VERSION, CommandError
 from tests.campaigns.upgrade.old_release import LAST_RELEASE
 
 ARCHIVE = "s3://bucket/production/kvcluster-archive"
@@ -59,15 +64,11 @@ def restrict_api_access(release: Release) -> None:
     release.exec("test ! -e /var/run/secrets/kubernetes.io")
 
 
-def _old_chart() -> Path:
-    return LAST_RELEASE.source() / CHART.relative_to(ROOT)
-
-
 def keep_storage_class(release: Release) -> None:
     """The API server rejects a change of the class. No pod finds a host, and no claim a volume."""
     shell, name = release.kube.shell, "kvcluster-class"
     options = "--no-hooks --set nodeSelector.absent=a,persistence.size=1Ti"
-    for chart, first in ((_old_chart(), "fast"), (CHART, "fast"), (CHART, "-"), (CHART, "")):
+    for chart, first in ((old_chart(), "fast"), (CHART, "fast"), (CHART, "-"), (CHART, "")):
         shell(f"helm install {name} {chart} {options},global.storageClass={first}")
         shell(f"helm upgrade {name} {CHART} --reuse-values {options}")
         shell(f"helm upgrade {name} {CHART} {options},global.storageClass=slow")
@@ -86,10 +87,12 @@ def keep_storage_class(release: Release) -> None:
 def upgrade_from_old_chart(release: Release) -> None:
     """Starts with the chart and the image of the last release, and keeps their values."""
     kube = release.kube
-    old, new = (Release(kube, "kvcluster-old", chart) for chart in (_old_chart(), CHART))
+    old, new = (Release(kube, "kvcluster-old", chart) for chart in (old_chart(), CHART))
     kube.create("PersistentVolumeClaim", "old", CLAIM)
+    # Like a digest, this tag does not reveal that the proxies' image is old.
+    kube.tag_image(OLD_IMAGE, OLD_IMAGE.replace(LAST_RELEASE.version, "stable"))
     old.install(
-        "service.type=NodePort,settings.request-timeout-ms=5000,"
+        "image.tag=stable,proxy.enabled=true,service.type=NodePort,settings.request-timeout-ms=5000,"
         "archive.claim=old,archive.every=1s,backup.claim=old"
     )
     old.wait_until_healthy(3)
@@ -102,12 +105,15 @@ def upgrade_from_old_chart(release: Release) -> None:
         f"kubectl get service {old.name} -o jsonpath='{{..clusterIP}} {{..ports[?(@.port==9001)]}}'"
     )
     before = kube.shell(secrets_and_addresses)
-    with under_load(new):
+    with proxy.unchanged(new), under_load(new):
         new.upgrade(f"image.tag={VERSION}")
         new.wait_until_healthy(3)
     with under_load(new, port=9001):
         new.exec("kvcluster upgrade finish")
     assert new.exec("kvcluster upgrade status") == NEW_LEVEL
+    new.upgrade(f"proxy.image={IMAGE},proxy.shutdownSeconds=5")
+    proxy.export_metrics(new)
+    new.upgrade("proxy.enabled=false")
     proxy.turn_on_and_roll_back(new)
     assert kube.shell(secrets_and_addresses) == before
     _check_archive(new, archive)
@@ -118,7 +124,7 @@ def upgrade_from_old_chart(release: Release) -> None:
 
 def upgrade_grown_release(release: Release) -> None:
     """The first member of this release has formed the cluster alone."""
-    old, new = (Release(release.kube, "kvcluster-grown", chart) for chart in (_old_chart(), CHART))
+    old, new = (Release(release.kube, "kvcluster-grown", chart) for chart in (old_chart(), CHART))
     old.install("members=1")
     old.exec("kv_client put version old")
     old.upgrade("members=3")
@@ -289,10 +295,13 @@ def restore(release: Release) -> None:
     release.uninstall()
     restored = Release(release.kube, "kvcluster-restored")
     restored.install(
-        f"{source},members=5,proxy.enabled=true,auth.existingSecret={release.name}-auth"
+        f"{source},members=5,auth.existingSecret={release.name}-auth,"
+        "proxy.enabled=true,proxy.priorityClassName=system-node-critical"
     )
     restored.upgrade("restore.from=,archive.claim=backups,serviceAccount.create=true")
     restored.wait_until_healthy(5)
+    assert set(restored.pods("proxy", "{..priorityClassName}")) == {"system-node-critical"}
+    proxy.export_metrics(restored, members=5)
     eventually(lambda: restored.list_archive(f"/backup/{restored.name}-archive"), "an archive")
     assert restored.exec("kv_client raw DBSIZE") == keys
     assert restored.exec("kv_client get key:9999") == "value:9999"
@@ -339,6 +348,8 @@ STEPS = (
     rendering.render_twice,
     rendering.render_conventional_values,
     rendering.render_storage_class,
+    rendering.render_proxy,
+    rendering.render_proxy_alerts,
     rendering.render_two_copies,
     rendering.reject_mistakes,
     keep_storage_class,
@@ -354,6 +365,7 @@ STEPS = (
     proxy.stop_all_members,
     upgrade_members,
     hosts.drain_hosts,
+    hosts.shut_down_host,
     hosts.cut_off_host,
     hosts.kill_host,
     hosts.lose_host,
