@@ -91,7 +91,8 @@ struct NodeActivity {
   wire::Traffic peers{};
   node::SaveStatus saves{};
   std::vector<node::JobProgress> jobs{};
-  std::uint64_t script_bytes = 0;  // memory of the cached Lua interpreters
+  std::uint64_t script_bytes = 0;    // memory of the cached Lua interpreters
+  std::string changed_redis_file{};  // a file of Redis that another program has written
 };
 
 // Thread-safety: none.

@@ -254,6 +254,10 @@ void declare_flags(CLI::App& app, std::vector<std::string>& peers, CliOptions& o
     options.uses_redirect_alias = true;
     return std::string("proxy");
   });
+  app.add_option("--ready-message", options.ready_message,
+                 "Print this line on standard output when the node first serves clients")
+      ->type_name("TEXT")
+      ->group("Logging and monitoring");
   app.add_option("--ports-file", options.ports_file,
                  "Write the bound ports to this file as JSON once the node is listening")
       ->type_name("FILE")

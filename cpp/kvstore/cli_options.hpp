@@ -22,7 +22,8 @@ enum class ExitCode : int {
 
 struct CliOptions {
   settings::NodeOptions node;
-  std::string ports_file;  // receives ready_json() once the node is listening; empty if unset
+  std::string ports_file;     // receives ready_json() once the node is listening; empty if unset
+  std::string ready_message;  // printed once the node serves; empty if unset
   bool check_only = false;
   bool uses_redirect_alias = false;            // the deprecated --follower-mode redirect was given
   std::vector<std::string> unknown_variables;  // KVSTORE_* variables that name no setting

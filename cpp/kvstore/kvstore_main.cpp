@@ -12,6 +12,7 @@
 #include <stop_token>
 #include <string>
 #include <thread>
+#include <tuple>
 #include <vector>
 
 #ifdef KVCLUSTER_TCMALLOC
@@ -75,6 +76,17 @@ Status report_ready(const server::Server& node, const kvstore::CliOptions& optio
   std::fflush(stdout);
   kvstore::notify_systemd();
   return {};
+}
+
+void print_when_serving(server::Server& node, const std::string& message) {
+  constexpr std::chrono::milliseconds kInterval{10};
+  while (!node.is_ready()) {
+    if (node.wait_for(kInterval)) return;
+  }
+  // The log may have filled a shared pipe by now. A blocked write must not prevent the exit.
+  std::thread([line = message + "\n"] {
+    std::ignore = ::write(STDOUT_FILENO, line.data(), line.size());
+  }).detach();
 }
 
 #ifdef KVCLUSTER_TCMALLOC
@@ -160,6 +172,7 @@ int main(int argc, char** argv) {
     signals.stop();
     return report_exit(reported.error());
   }
+  if (!options->ready_message.empty()) print_when_serving(node, options->ready_message);
   node.wait();
   signals.stop();
   if (const auto failure = node.failed()) return report_exit(*failure);

@@ -8,6 +8,7 @@ kv_layer(server
     driver_status.cpp
     export/dump_file.cpp
     export/export_thread.cpp
+    export/redis_watcher.cpp
     file_watcher.cpp
     http_endpoints.cpp
     http_server.cpp

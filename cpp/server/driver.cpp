@@ -15,11 +15,13 @@
 #include <utility>
 
 #include "base/check.hpp"
+#include "frontend/reports/health_checks.hpp"
 #include "frontend/reports/setting_checks.hpp"
 #include "kv/state/events/notifications.hpp"
 #include "net/ip_address.hpp"
 #include "server/client_socket.hpp"
 #include "server/clock.hpp"
+#include "server/export/redis_watcher.hpp"
 #include "server/http_endpoints.hpp"
 #include "server/logging/crash_reporter.hpp"
 #include "server/node_config.hpp"
@@ -121,8 +123,11 @@ Result<std::unique_ptr<Driver>> Driver::open(settings::NodeOptions options) {
                                *driver->log_));
   driver->announce();
   driver->password_watcher_ = watch_password_file(driver->io_, *driver, *driver->log_);
+  driver->redis_watcher_ =
+      watch_redis_files(driver->io_, driver->workers_.dump(),
+                        std::bind_front(&Driver::on_redis_file_changed, driver.get()));
   // This comes last, so that Redis can still take over after a start that fails.
-  KV_TRY(driver->workers_.unlink_dump());
+  KV_TRY(driver->workers_.dump().remove_link());
   return driver;
 }
 
@@ -241,6 +246,13 @@ void Driver::announce() {
   // This is not an error, because version 0.4.0 started with such a setting.
   if (const Status classes = kv::check_new_event_classes(options_.notify_keyspace_events); !classes)
     log_->warn("--notify-keyspace-events: " + classes.error().context, {{"event", "no_keymiss"}});
+}
+
+void Driver::on_redis_file_changed(const std::string& path) {
+  if (!std::exchange(changed_redis_file_, path).empty()) return;
+  log_->warn(
+      fmt::format("another program has written to {}. {}", path, frontend::kRedisFilesAdvice),
+      {{"event", "redis_files_changed"}});
 }
 
 void Driver::reload() {

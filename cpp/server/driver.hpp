@@ -102,6 +102,7 @@ class Driver final : public frontend::LocalNode, node::Machine, node::Observer {
   // Runs ready handlers, and returns the time that they took.
   Duration drain();
   void poll_http(bool probes_only);
+  void on_redis_file_changed(const std::string& path);
   // Records the latency of any WAL syncs since the last call.
   void record_sync_latency();
 
@@ -123,6 +124,8 @@ class Driver final : public frontend::LocalNode, node::Machine, node::Observer {
   std::shared_ptr<const net::PeerTls> peer_tls_;
   std::unique_ptr<Certificates> certificates_;     // null if client TLS is disabled
   std::unique_ptr<FileWatcher> password_watcher_;  // null without a password file
+  std::unique_ptr<FileWatcher> redis_watcher_;     // null without files of Redis
+  std::string changed_redis_file_;
 
   frontend::Clients clients_;
   Membership membership_;

@@ -58,6 +58,7 @@ frontend::NodeActivity Driver::activity() const {
   frontend::NodeActivity activity = LocalNode::activity();
   activity.clients = flush_queue_.client_traffic;
   activity.peers = flush_queue_.peer_traffic;
+  activity.changed_redis_file = changed_redis_file_;
   return activity;
 }
 

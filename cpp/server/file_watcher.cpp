@@ -10,13 +10,13 @@
 namespace kvcluster::server {
 namespace {
 
-// A change is loaded only after two polls agree, because files may not be replaced atomically.
 constexpr auto kFilePollInterval = std::chrono::seconds(2);
 
 }  // namespace
 
-FileWatcher::FileWatcher(asio::io_context& io, std::vector<std::string> paths, Load load)
-    : io_(io), paths_(std::move(paths)), load_(std::move(load)), timer_(io) {
+FileWatcher::FileWatcher(asio::io_context& io, std::vector<std::string> paths, Load load,
+                         Moment moment)
+    : io_(io), paths_(std::move(paths)), load_(std::move(load)), moment_(moment), timer_(io) {
   arm_timer();
 }
 
@@ -44,7 +44,8 @@ void FileWatcher::arm_timer() {
 void FileWatcher::poll(bool force) {
   asio::post(worker_, [this, force, weak_alive = std::weak_ptr(alive_)] {
     const Version before = std::exchange(polled_version_, version());
-    if (!force && (polled_version_ == loaded_version_ || polled_version_ != before)) return;
+    const bool waits = moment_ == Moment::kWhenStable && polled_version_ != before;
+    if (!force && (polled_version_ == loaded_version_ || waits)) return;
     loaded_version_ = polled_version_;
     asio::post(io_, [weak_alive, install = load_()] {
       if (!weak_alive.expired()) install();

@@ -21,9 +21,12 @@ class FileWatcher {
   using Install = std::function<void()>;
   // Reads the files on the worker thread.
   using Load = std::function<Install()>;
+  // When a change is loaded. Waiting until two polls agree avoids reading a half-replaced group.
+  enum class Moment : bool { kWhenStable, kAtOnce };
 
   // Treats the current version of the files as loaded. `io` must outlive this object.
-  FileWatcher(asio::io_context& io, std::vector<std::string> paths, Load load);
+  FileWatcher(asio::io_context& io, std::vector<std::string> paths, Load load,
+              Moment moment = Moment::kWhenStable);
 
   // Loads the files even if they are unchanged.
   void reload() { poll(/*force=*/true); }
@@ -39,6 +42,7 @@ class FileWatcher {
   asio::io_context& io_;
   const std::vector<std::string> paths_;
   const Load load_;
+  const Moment moment_;
   asio::steady_timer timer_;
   std::shared_ptr<bool> alive_ = std::make_shared<bool>(true);  // for handlers that outlive this
 

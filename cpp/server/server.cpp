@@ -11,6 +11,7 @@
 #include <thread>
 #include <utility>
 
+#include "frontend/reports/status_json.hpp"
 #include "node/quota.hpp"
 #include "server/driver.hpp"
 #include "server/http_endpoints.hpp"
@@ -173,6 +174,11 @@ Result<frontend::NodeStatus> Server::status() const {
 
 Result<std::string> Server::why() const {
   return impl_->query<std::string>([](const Driver& driver) { return driver.why(); });
+}
+
+bool Server::is_ready() const {
+  const auto ask = [](const Driver& driver) { return !frontend::not_ready_reason(driver); };
+  return impl_->query<bool>(ask).value_or(false);
 }
 
 Result<std::string> Server::status_json() const {

@@ -68,6 +68,8 @@ class Server {
   // returns the diagnosis that KV.WHY reports. Errors: kClosed.
   [[nodiscard]] Result<frontend::NodeStatus> status() const;
   [[nodiscard]] Result<std::string> why() const;
+  // Returns what /readyz reports. A node that has stopped is not ready.
+  [[nodiscard]] bool is_ready() const;
   // Returns the fields of KV.STATUS as JSON. Errors: kClosed.
   [[nodiscard]] Result<std::string> status_json() const;
   // Blocks the event loop while it reads all data.

@@ -36,7 +36,7 @@ class Workers final : public node::Workers {
   [[nodiscard]] std::optional<WallMillis> dump_time() const override { return dump_.written_at(); }
   [[nodiscard]] bool has_foreign_dump() const override { return dump_.is_foreign(); }
   [[nodiscard]] Status link_dump() override { return dump_.create_link(); }
-  [[nodiscard]] Status unlink_dump() const { return dump_.remove_link(); }
+  [[nodiscard]] const DumpFile& dump() const { return dump_; }
   void before_log_write(const std::vector<raft::PersistBatch>& /*batches*/) override {
     checkpointer_->cancel_preallocation();
   }

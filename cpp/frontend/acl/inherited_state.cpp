@@ -12,18 +12,19 @@ namespace kvcluster::frontend {
 namespace {
 
 // The names are untrusted, so they are escaped and their size is limited.
-std::string list_remaining(const std::set<Bytes>& before, const std::set<Bytes>& now) {
+std::string list_names(const std::set<Bytes>& all) {
   constexpr std::size_t kMaxNames = 10;
   constexpr std::size_t kMaxNameBytes = 64;
   std::vector<std::string> names;
-  std::size_t count = 0;
-  for (const Bytes& name : before) {
-    if (now.contains(name) && ++count <= kMaxNames)
+  for (const Bytes& name : all) {
+    if (names.size() < kMaxNames)
       names.push_back(fmt::format("{:?}", name.substr(0, kMaxNameBytes)));
   }
-  if (count > kMaxNames) names.push_back(fmt::format("and {} more", count - kMaxNames));
-  return fmt::format("{}", fmt::join(names, ", "));
+  if (all.size() > kMaxNames) names.push_back(fmt::format("and {} more", all.size() - kMaxNames));
+  return all.empty() ? "none" : fmt::format("{}", fmt::join(names, ", "));
 }
+
+constexpr const char* kInheritedFormat = "Users from before: {}. Stored settings from before: {}.";
 
 }  // namespace
 
@@ -40,15 +41,18 @@ InheritedState InheritedState::of(const kv::StateMachine& state) {
   return found;
 }
 
-std::string InheritedState::describe(const kv::StateMachine& state) const {
+std::string InheritedState::describe() const {
   if (users.empty() && settings.empty()) return {};
-  const InheritedState now = of(state);
-  const std::string user_names = list_remaining(users, now.users);
-  const std::string setting_names = list_remaining(settings, now.settings);
-  if (user_names.empty() && setting_names.empty()) return {};
-  return fmt::format("Users from before: {}. Stored settings from before: {}.",
-                     user_names.empty() ? "none" : user_names,
-                     setting_names.empty() ? "none" : setting_names);
+  return fmt::format(kInheritedFormat, list_names(users), list_names(settings));
+}
+
+std::string InheritedState::count(const kv::StateMachine& state) const {
+  if (users.empty() && settings.empty()) return {};
+  InheritedState now = of(state);
+  std::erase_if(now.users, [&](const Bytes& name) { return !users.contains(name); });
+  std::erase_if(now.settings, [&](const Bytes& name) { return !settings.contains(name); });
+  if (now.users.empty() && now.settings.empty()) return {};
+  return fmt::format(kInheritedFormat, now.users.size(), list_names(now.settings));
 }
 
 }  // namespace kvcluster::frontend

@@ -16,8 +16,11 @@ inline constexpr BytesView kInheritedStateAdvice =
 struct InheritedState {
   // Omits the default user, and the settings that have their default value.
   [[nodiscard]] static InheritedState of(const kv::StateMachine& state);
-  // Returns a sentence that names those that `state` still has, or an empty string.
-  [[nodiscard]] std::string describe(const kv::StateMachine& state) const;
+  // Returns sentences that name them, or an empty string if there are none.
+  [[nodiscard]] std::string describe() const;
+  // Returns sentences that count those that `state` still has, or an empty string if it has none.
+  // They are for the health report, which needs no login and therefore names no user.
+  [[nodiscard]] std::string count(const kv::StateMachine& state) const;
 
   std::set<Bytes> users;
   std::set<Bytes> settings;

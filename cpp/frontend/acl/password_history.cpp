@@ -65,7 +65,7 @@ void PasswordHistory::list_inherited_state() {
   if (view_.state()->applied() < std::min(*open_until_, view_.status().core.last_log.index)) return;
   open_until_.reset();
   inherited_ = InheritedState::of(*view_.state());
-  if (const std::string text = inherited_.describe(*view_.state()); !text.empty()) {
+  if (const std::string text = inherited_.describe(); !text.empty()) {
     log_.warn(
         fmt::format("this node has got its first password. {} {}", text, kInheritedStateAdvice),
         {{"event", "first_password"}});

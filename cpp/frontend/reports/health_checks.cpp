@@ -125,6 +125,13 @@ std::optional<Problem> dump_failed(const MetricSource& source) {
       fmt::format("The last dump of node {} failed: {}.", source.status.id.value(), error)};
 }
 
+std::optional<Problem> redis_files_changed(const MetricSource& source) {
+  const std::string path = source.parts.view.activity().changed_redis_file;
+  if (path.empty()) return std::nullopt;
+  return Problem{fmt::format("Another program has written to {}, and node {} has not loaded that.",
+                             path, source.status.id.value())};
+}
+
 std::optional<Problem> archiver_stopped(const MetricSource& source) {
   const auto time = recorded_time(source, kv::kLastArchiveSetting);
   if (!time || time->age <= kMaxArchiverSilence) return std::nullopt;
@@ -170,7 +177,7 @@ std::optional<Problem> limits_hit(const MetricSource& source) {
 
 std::optional<Problem> first_password(const MetricSource& source) {
   const kv::StateMachine* const state = source.parts.view.state();
-  const std::string text = state == nullptr ? "" : source.parts.inherited.describe(*state);
+  const std::string text = state == nullptr ? "" : source.parts.inherited.count(*state);
   if (text.empty()) return std::nullopt;
   return Problem{
       fmt::format("Node {} has got its first password. {}", source.status.id.value(), text)};
@@ -222,6 +229,7 @@ constexpr HealthCheck kHealthChecks[] = {
     {"backup_too_old", CheckScope::kCluster, backup_too_old,
      "Check the backup job. If backups were ended on purpose, run CONFIG SET last-backup-time 0."},
     {"dump_failed", CheckScope::kNode, dump_failed, "Remove the cause, and run SAVE on that node."},
+    {"redis_files_changed", CheckScope::kNode, redis_files_changed, kRedisFilesAdvice},
     {"archiver_stopped", CheckScope::kCluster, archiver_stopped,
      "Check the log of `kvcluster archive`, and restart it. If it was stopped on purpose, run "
      "CONFIG SET last-archive-time 0."},

@@ -25,7 +25,7 @@ constexpr std::uint64_t kDumpSyncBytes = 4U << 20U;
 fs::path temporary_path(const DumpFile& dump) { return dump.path.string() + ".kvcluster.tmp"; }
 
 // Returns the file's line for kDumpList, or an empty string if the file cannot be read.
-std::string size_and_checksum(const fs::path& path) {
+std::string describe_dump(const fs::path& path) {
   std::error_code error;
   const std::uintmax_t size = fs::file_size(path, error);
   if (error) return {};
@@ -40,7 +40,7 @@ std::string size_and_checksum(const fs::path& path) {
 
 // Returns the line of kDumpList that matches the current file, or an empty string.
 std::string listed_line(const DumpFile& dump) {
-  std::string current = size_and_checksum(dump.path);
+  std::string current = describe_dump(dump.path);
   std::ifstream list(dump.data_directory / kDumpList);
   for (std::string line; std::getline(list, line);) {
     if (line + '\n' == current) return current;
@@ -71,6 +71,8 @@ bool DumpFile::is_foreign() const {
   std::error_code ignored;
   return fs::is_regular_file(path, ignored) && !written_at();
 }
+
+std::string DumpFile::size_and_checksum() const { return describe_dump(path); }
 
 void DumpFile::remove_temporary() const {
   std::error_code ignored;
@@ -145,7 +147,7 @@ Result<std::string> DumpWriter::commit() {
   const auto data = storage::open_posix_disk(dump_.data_directory);
   if (!data) return std::unexpected(data.error());
   const fs::path temporary = temporary_path(dump_);
-  const std::string new_line = size_and_checksum(temporary);
+  const std::string new_line = describe_dump(temporary);
   if (new_line.empty()) return fail(ErrorCode::kIo, "cannot read " + temporary.string());
   const std::string old_line = listed_line(dump_);
   // Once the list exists, a dump that it lacks stops the next start. That dump must go first.

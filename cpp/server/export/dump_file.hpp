@@ -26,6 +26,8 @@ struct DumpFile {
   [[nodiscard]] std::optional<WallMillis> written_at() const;
   // Returns true if the file exists and this node did not write it.
   [[nodiscard]] bool is_foreign() const;
+  // Identifies the file's contents. Returns an empty string if the file cannot be read.
+  [[nodiscard]] std::string size_and_checksum() const;
   // Removes an unfinished dump. A failure is left for the next dump to report.
   void remove_temporary() const;
   // These two are durable, and do nothing if `link` is empty.

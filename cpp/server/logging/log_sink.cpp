@@ -2,6 +2,7 @@
 
 #include <fcntl.h>
 #include <poll.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -23,6 +24,18 @@ int open_stderr() {
   return fd < 0 ? STDERR_FILENO : fd;
 }
 
+// After `> log 2>&1`, the standard streams have their own offset in the log file, and would
+// overwrite its lines. This makes them append too.
+void make_standard_streams_append(int log) {
+  struct stat file{};
+  if (::fstat(log, &file) != 0 || !S_ISREG(file.st_mode)) return;
+  for (const int stream : {STDOUT_FILENO, STDERR_FILENO}) {
+    struct stat other{};
+    if (::fstat(stream, &other) == 0 && other.st_dev == file.st_dev && other.st_ino == file.st_ino)
+      ::fcntl(stream, F_SETFL, ::fcntl(stream, F_GETFL) | O_APPEND);
+  }
+}
+
 int open_file(const std::string& path) {
   return ::open(path.c_str(), O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0600);
 }
@@ -34,6 +47,7 @@ Result<std::shared_ptr<LogSink>> LogSink::open(std::string path) {
   if (descriptor < 0) {
     return fail(ErrorCode::kIo, "cannot open the log file " + path + ": " + std::strerror(errno));
   }
+  make_standard_streams_append(descriptor);
   return std::shared_ptr<LogSink>(new LogSink(std::move(path), descriptor));
 }
 

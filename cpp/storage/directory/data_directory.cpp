@@ -78,7 +78,8 @@ Result<int> lock_directory(const std::string& path) {
       return std::unexpected(system_error("cannot lock " + name, saved_errno));
     const std::string_view digits(pid, count > 0 ? static_cast<std::size_t>(count) : 0);
     return fail(ErrorCode::kBusy, fmt::format("the data directory {} is in use by process {}. Stop "
-                                              "that node or choose another directory",
+                                              "that node or choose another directory. A Kubernetes "
+                                              "Deployment needs `strategy: Recreate`",
                                               path, digits.substr(0, digits.find('\n'))));
   }
   // The PID is only informational, so a full disk does not prevent startup.

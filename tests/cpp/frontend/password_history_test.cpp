@@ -129,9 +129,10 @@ TEST_F(FirstPassword, NamesEarlierUsersAndSettingsUntilTheyAreChecked) {
       R"(Users from before: "spy", "\xff". Stored settings from before: "max-data-bytes".)";
   EXPECT_THAT(log, ::testing::Contains(HasSubstr(named)));
   call("AUTH secret;ACL SETUSER later");
-  EXPECT_THAT(status(), HasSubstr(named));
+  EXPECT_THAT(status(), HasSubstr(R"(before: 2. Stored settings from before: "max-data-bytes".)"));
+  EXPECT_THAT(status(), Not(HasSubstr("spy")));
   call("AUTH secret;ACL DELUSER \xff spy");
-  EXPECT_THAT(status(), HasSubstr("Users from before: none."));
+  EXPECT_THAT(status(), HasSubstr("Users from before: 0."));
   call("AUTH secret;CONFIG RESETSTAT");
   EXPECT_THAT(status(), Not(HasSubstr("first_password")));
 

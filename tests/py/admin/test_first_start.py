@@ -244,12 +244,15 @@ def test_an_interrupted_load_is_completed(tmp_path: Path, number: int, event: st
     command = [sys.executable, "-c", INTERRUPTED_LOAD, str(tmp_path), str(int(number)), event]
     code = subprocess.run(command, capture_output=True).returncode
     if number == signal.SIGTERM:
-        assert (code, names(tmp_path)) == (0, ["appendonlydir", "dump.rdb"])
+        assert (code, names(tmp_path)) == (0, ["appendonlydir", "dump.rdb", "node.loading"])
+        assert names(tmp_path / "node.loading") == []
     else:
         assert code == -number
     for name in ("dump.rdb", "appendonlydir/appendonly.aof.manifest"):
         assert (tmp_path / name).exists(), "Redis would start empty"
-    assert "To go back to Redis" in load(tmp_path)
+    log = load(tmp_path)
+    assert "To go back to Redis" in log
+    assert ("probe" in log) == ("Loading" in log)
     assert names(tmp_path) == ["appendonlydir", "dump.rdb", "imported", "node"]
     assert names(tmp_path / "imported") == ["appendonlydir", "dump.rdb"]
     assert loaded_source(tmp_path) == b"aof!"

@@ -2,6 +2,7 @@
 
 import json
 import re
+import shutil
 import subprocess
 import time
 from collections.abc import Iterator
@@ -145,6 +146,17 @@ def limits_hit(_: LocalCluster, client: redis.Redis) -> Iterator[None]:
 
 
 @contextmanager
+def redis_files_changed(cluster: LocalCluster, client: redis.Redis) -> Iterator[None]:
+    dump = Path(str(client.config_get("dir")["dir"]), "dump.rdb")
+    dump.parent.mkdir(exist_ok=True)
+    dump.write_text("a dump that Redis wrote")
+    yield
+    shutil.rmtree(dump.parent)
+    cluster.restart(1)
+    cluster.wait_for_convergence()
+
+
+@contextmanager
 def settings_differ(cluster: LocalCluster, client: redis.Redis) -> Iterator[None]:
     before = str(client.config_get("max-request-bytes")["max-request-bytes"])
     client.config_set("max-request-bytes", "1mb")
@@ -170,6 +182,7 @@ CAUSES = {
         disk_nearly_full,
         backup_too_old,
         dump_failed,
+        redis_files_changed,
         archiver_stopped,
         archive_gap,
         import_unfinished,

@@ -123,7 +123,7 @@ def test_locking_the_default_user_names_earlier_users_once(machine: Machine, rul
     assert machine.cli(f"acl setuser default {rule}") == "OK"
     named = 'Users from before: "spy".'
     wait_until(lambda: named in (machine.directory / "log").read_text(), "the warning")
-    assert named in machine.cli(f"{login} kv.status")
+    assert "Users from before: 1." in machine.cli(f"{login} kv.status")
     node.kill()  # The next start applies the change again.
     node.wait()
     machine.start("")
@@ -139,7 +139,7 @@ def test_first_password_names_what_strangers_may_have_left(machine: Machine) -> 
     node = machine.start("--requirepass secret")
     named = 'Users from before: "spy". Stored settings from before: "max-data-bytes".'
     wait_until(lambda: named in (machine.directory / "log").read_text(), "the warning")
-    assert named in machine.cli("-a secret kv.status")
+    assert named.replace('"spy"', "1") in machine.cli("-a secret kv.status")
     stop(node)
     machine.start("--requirepass secret")
     machine.await_reply("-a secret set k v", "OK")

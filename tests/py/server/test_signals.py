@@ -1,14 +1,20 @@
 """Tests signal handling, log rotation and a blocked log pipe."""
 
+import fcntl
 import os
+import re
+import select
 import signal
+import socket
 import subprocess
+from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
 
 from kvcluster import Client
 from kvcluster.native.binaries import find_binary
+from kvcluster.process.ports import ReservedPort
 from tests.campaigns.harness.processes import killed_on_exit
 
 NONFATAL_SIGNALS = ["HUP", "USR1", "USR2", "PIPE", "ALRM", "VTALRM", "PROF", "IO", "WINCH", "CONT"]
@@ -44,6 +50,46 @@ def test_sighup_reopens_rotated_log(tmp_path: Path, reserved_port: int) -> None:
         assert node.wait(30) == 0
     assert "listening on" in (tmp_path / "log.1").read_text()
     assert "stopped" in log.read_text()
+
+
+@pytest.mark.parametrize("flags", [(), ("--log-file", "/dev/stdout"), ("--log-file", "log")])
+def test_other_output_does_not_overwrite_a_redirected_log(
+    tmp_path: Path, flags: tuple[str, ...]
+) -> None:
+    with (tmp_path / "log").open("w") as log, socket.create_server(("127.0.0.1", 0)) as taken:
+        command = [str(find_binary("kvstore")), "--port", str(taken.getsockname()[1]), *flags]
+        assert subprocess.call(command, cwd=tmp_path, stdout=log, stderr=log) == 4
+    first, *_, last = (tmp_path / "log").read_text().splitlines()
+    assert re.match(r"\d{4}-\d\d-\d\dT", first)
+    assert last.startswith("kvstore: ")
+
+
+def test_ready_message_waits_for_a_leader_and_does_not_block_the_exit(
+    tmp_path: Path, reserved_port: int
+) -> None:
+    other = ReservedPort()
+    first = [str(find_binary("kvstore")), "--ready-message", "serving", "--data-dir", "first"]
+    first += ["--port", str(reserved_port), "--peers", str(other.number)]
+    read_fd, write_fd = os.pipe()
+    with (
+        os.fdopen(read_fd, "rb") as output,
+        os.fdopen(write_fd, "wb", 0) as pipe,
+        ExitStack() as stack,
+    ):
+        stack.callback(other.release)
+        node = stack.enter_context(
+            killed_on_exit(subprocess.Popen(first, cwd=tmp_path, stdout=pipe))
+        )
+        assert b" ready: " in output.readline()
+        with Client([f"127.0.0.1:{reserved_port}"], timeout=60) as client:
+            assert not client.status().ready
+            assert not select.select([output], [], [], 0)[0]
+            pipe.write(bytes(fcntl.fcntl(pipe, fcntl.F_GETPIPE_SZ)))
+            second = start_node(tmp_path, other.number, "--peers", str(reserved_port))
+            stack.enter_context(killed_on_exit(second))
+            client.put("key", "value")
+        node.terminate()
+        assert node.wait(30) == 0
 
 
 @pytest.mark.parametrize("flags", [(), ("--log-format", "json")])

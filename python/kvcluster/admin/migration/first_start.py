@@ -24,6 +24,11 @@ from kvcluster.admin.migration.redis_files import RedisFiles, files_in, sync
 from kvcluster.admin.migration.start_plan import Facts, LoadFailed, OwnData, StartOptions, decide
 
 _PROGRESS_SECONDS = 5.0
+_RECREATE = "A Kubernetes Deployment needs `strategy: Recreate`"
+_INTERRUPTED = (
+    "The previous load was interrupted, and starts over. If this repeats, the likely cause is a "
+    "startup or liveness probe that ends the container, because the port is closed during the load"
+)
 _DUMP_HEADER_BYTES = 256  # Only the version and the word size precede the time.
 
 
@@ -38,7 +43,7 @@ def load_redis_files(files: RedisFiles, options: StartOptions, log: Log) -> Path
     """
     directory, data_dir = files.directory, files.data_dir
     unfinished = handover.scratch_path(data_dir), handover.restored_path(data_dir)
-    busy = LoadFailed(f"another process is loading {directory}. Wait, or stop it")
+    busy = LoadFailed(f"another process is loading {directory}. Wait, or stop it. {_RECREATE}")
     try:
         if files.dump and files.is_own(files.dump):
             log("info", f"Not loading {files.dump}, because this node wrote it from {data_dir}")
@@ -46,7 +51,7 @@ def load_redis_files(files: RedisFiles, options: StartOptions, log: Log) -> Path
             p.exists() for p in (*unfinished, data_dir / handover.RECORD)
         )
         with handover.locked(directory, busy) if has_work else nullcontext():
-            found = []
+            found, was_interrupted = [], unfinished[0].exists()
             if has_work and not files.link_user():
                 handover.clean_up(data_dir)
                 found = handover.complete(files, options, log)
@@ -54,6 +59,8 @@ def load_redis_files(files: RedisFiles, options: StartOptions, log: Log) -> Path
             for level, message in plan.notes:
                 log(level, message)
             if plan.source:
+                if was_interrupted:
+                    log("warn", _INTERRUPTED)
                 _commit_load(plan.source, files, options, log)
                 handover.complete(files, options, log)
             return _prepare_link(files, log, appendonly=options.appendonly)
@@ -94,13 +101,13 @@ def _observe(files: RedisFiles, options: StartOptions, found: list[Path]) -> Fac
 def _commit_load(source: Path, files: RedisFiles, options: StartOptions, log: Log) -> None:
     """Creates the data directory with a record of the files that it makes stale."""
     scratch, versions = handover.scratch_path(files.data_dir), _versions(files)
-    with _stoppable(log), ExitStack() as cleanup:
+    with _stoppable(scratch, log), ExitStack() as cleanup:
         cleanup.callback(shutil.rmtree, scratch, ignore_errors=True)
         loaded = _load(source, scratch, options, log)
         if _versions(files) != versions:
             raise LoadFailed(
                 f"{source} changed while it was loaded. Stop the Redis server that uses "
-                f"{files.directory}, and start again"
+                f"{files.directory}, and start again. {_RECREATE}"
             )
         if (files.data_dir / "identity").exists():  # The node has only waited for a cluster.
             aside = handover.unused_path(files.directory, "replaced")
@@ -202,7 +209,7 @@ def _load(source: Path, scratch: Path, options: StartOptions, log: Log) -> Path:
 
 
 @contextmanager
-def _stoppable(log: Log) -> Iterator[None]:
+def _stoppable(scratch: Path, log: Log) -> Iterator[None]:
     """Handles the signals, which the first process of a container would otherwise ignore."""
     stopped = False
 
@@ -217,6 +224,7 @@ def _stoppable(log: Log) -> Iterator[None]:
     except BaseException:  # A native module that is starting turns the interrupt into ImportError.
         if not stopped:
             raise
+        scratch.mkdir(0o700, exist_ok=True)  # As after a kill, it tells the next start.
         log("warn", "Stopped by a signal. The next start loads Redis's files")
         raise SystemExit(0) from None
     finally:

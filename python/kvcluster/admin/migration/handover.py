@@ -33,6 +33,7 @@ Versions: TypeAlias = dict[str, list[int]]
 """The size and the modification time of each file, by its path relative to Redis's directory."""
 
 RECORD = "IMPORTED"
+_LOADED = "loaded"  # See docs/internals/format.md.
 
 
 def versions_of(directory: Path, paths: Iterable[Path]) -> Versions:
@@ -114,6 +115,8 @@ def complete(files: RedisFiles, options: StartOptions, log: Log) -> list[Path]:
     if not is_complete:
         write_record(files.data_dir, target, record["files"], needs_dump=False)
         return []
+    sizes = (f"{size} {target.absolute() / name}\n" for name, (size, _) in record["files"].items())
+    replace_file(files.data_dir / _LOADED, os.fsencode("".join(sizes)))
     (files.data_dir / RECORD).unlink()
     sync(files.data_dir)
     if target.exists():

@@ -157,6 +157,7 @@ def _start(arguments: Sequence[str]) -> None:
             flags["dump-at-stop"] = "yes"
     if link:
         flags["dump-link"] = str(link)
+    flags["ready-message"] = "* Ready to accept connections"  # Test helpers wait for Redis's line.
     flags |= command_socket_flags(flags, data_dir)
     if in_image():
         publish_address(flags)

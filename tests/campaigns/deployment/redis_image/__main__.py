@@ -19,6 +19,7 @@ from tests.campaigns.deployment.redis_image.starts import (
 )
 from tests.campaigns.deployment.redis_image.upgrades import UPGRADES
 from tests.campaigns.deployment.terminal import Terminal, install_compose
+from tests.campaigns.harness.packages import NPM_INSTALL, tool
 
 # Like the official image, this one runs Redis as user 999 and creates files with mode 0600.
 REDIS_DOCKERFILE = """
@@ -37,9 +38,18 @@ def starts(app: Project) -> None:
     check_starts(app.shell)
 
 
+def testcontainers(app: Project) -> None:
+    """Version 12 needs a newer Node.js than Debian's. Ryuk's image would need a registry."""
+    example = Guide("docs/guides/fault-testing.md").block("Use the image with Testcontainers", 0)
+    (app.shell.directory / "example.mjs").write_text(example)
+    tool("npm", *NPM_INSTALL, "@testcontainers/redis@11", cwd=app.shell.directory)
+    count, url = app.shell("TESTCONTAINERS_RYUK_DISABLED=true node example.mjs").split()
+    assert (count, url.startswith("redis://localhost:")) == ("1", True)
+
+
 SCENARIOS = {
     scenario.__name__: scenario
-    for scenario in (starts, *LISTENERS, *PROCEDURES, *UPGRADES, *MISTAKES)
+    for scenario in (starts, testcontainers, *LISTENERS, *PROCEDURES, *UPGRADES, *MISTAKES)
 }
 
 
@@ -64,7 +74,9 @@ def main() -> None:
             SCENARIOS[name](Project(shell, guide))
             docker.clear()
             print(f"ok: {name} ({time.monotonic() - started:.0f} s)")
-    assert options.scenarios or not guide.unused, f"These steps did not run: {guide.unused}"
+    # The Kubernetes campaign follows that section.
+    unused = {block for block in guide.unused if block[0] != "In a Kubernetes Deployment"}
+    assert options.scenarios or not unused, f"These steps did not run: {unused}"
 
 
 if __name__ == "__main__":
