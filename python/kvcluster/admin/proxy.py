@@ -191,7 +191,8 @@ def resolvable_hosts(hosts: Sequence[str]) -> list[str] | None:
 
     That resolver reads no hosts file and applies no search domain. A name from the hosts file
     therefore becomes its address, and a partial name gets its domain. A short name that DNS does
-    not know gets the domain of another one. The result is None if DNS knows none of them.
+    not know gets the domain of another one. The result is None if DNS knows no short name, and the
+    other hosts are no majority.
     """
     domains = [
         domain.strip(".")
@@ -205,7 +206,8 @@ def resolvable_hosts(hosts: Sequence[str]) -> list[str] | None:
     suffixes = [
         name.removeprefix(host) for host, name in short.items() if name and not _is_ip(name)
     ]
-    if domains and not suffixes and None in short.values():
+    unknown = list(short.values()).count(None)
+    if domains and not suffixes and 2 * unknown >= len(found):
         return None
     suffix = next((each for each in suffixes if each[1:] in domains), "")
     return [found[host] or (host + suffix if host in short else host) for host in hosts]

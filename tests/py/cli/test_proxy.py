@@ -306,6 +306,7 @@ def zone(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> dict[str, str]:
         ("kv2 future", "kv2.b.test future.b.test"),
         ("redis stopped", "redis stopped"),
         ("kv1 future", ""),
+        ("kv1 kv2.b.test future", "10.0.0.1 kv2.b.test future"),
     ],
 )
 def test_names_are_made_resolvable_for_haproxy(hosts: str, expected: str) -> None:
