@@ -9,6 +9,7 @@ kv_layer(script
     interpreter_cache.cpp
     json_decoder.cpp
     json_library.cpp
+    numbers.cpp
     pack_library.cpp
     pattern.cpp
     redis_library.cpp

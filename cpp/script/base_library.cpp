@@ -12,12 +12,14 @@
 namespace kvcluster::script {
 namespace {
 
-// As in Redis, the error of a command is returned as a string.
+// As in Redis, the error of a command is returned as a string. Any other table is followed by
+// its field `err`.
 int protected_call(lua_State* lua) {
   const int results = call_wrapped(lua);
-  const bool raised_table = lua_toboolean(lua, 1) == 0 && lua_istable(lua, 2);
-  if (raised_table && push_field(lua, 2, "err", LUA_TSTRING)) lua_replace(lua, 2);
-  return results;
+  if (lua_toboolean(lua, 1) != 0 || !lua_istable(lua, 2)) return results;
+  lua_getfield(lua, 2, "err");
+  if (lua_isstring(lua, 3) != 0) lua_replace(lua, 2);
+  return lua_gettop(lua);
 }
 
 // Returns nil and the error on top of the stack.
@@ -27,21 +29,18 @@ int load_failure(lua_State* lua) {
   return 2;
 }
 
-int load_source(lua_State* lua, BytesView source, const char* default_name) {
-  const char* const name = luaL_optstring(lua, 2, default_name);
-  return Sandbox::of(lua).compile(source, name) ? 1 : load_failure(lua);
-}
-
 int load_string(lua_State* lua) {
   const BytesView source = check_string(lua, 1);
-  return load_source(lua, source, source.data());
+  const char* const name = luaL_optstring(lua, 2, source.data());
+  return Sandbox::of(lua).compile(source, name) ? 1 : load_failure(lua);
 }
 
 // Reads all pieces first: a reader that ran during parsing could start the collector.
 int load_from_reader(lua_State* lua) {
   luaL_checktype(lua, 1, LUA_TFUNCTION);
+  const char* const name = luaL_optstring(lua, 2, "=(load)");
   StringBuilder source(lua);
-  for (bool more = true; more; lua_pop(lua, 1)) {
+  for (bool more = true, is_first = true; more; is_first = false, lua_pop(lua, 1)) {
     lua_pushvalue(lua, 1);
     if (lua_pcall(lua, 0, 1, 0) != 0) return load_failure(lua);
     if (!lua_isnil(lua, -1) && lua_isstring(lua, -1) == 0) {
@@ -50,9 +49,9 @@ int load_from_reader(lua_State* lua) {
     }
     const BytesView piece = string_at(lua, -1);
     source.append(piece);
-    more = !piece.empty();
+    more = !piece.empty() || is_first;  // Lua only peeks at the first piece
   }
-  return load_source(lua, source.view(), "=(load)");
+  return Sandbox::of(lua).compile(source.view(), name) ? 1 : load_failure(lua);
 }
 
 // Garbage collector settings are ignored, because they would outlive the call.
@@ -60,12 +59,13 @@ int collectgarbage(lua_State* lua) {
   constexpr const char* kOptions[] = {"collect", "count",    "step",       "stop",
                                       "restart", "setpause", "setstepmul", nullptr};
   const BytesView option = kOptions[luaL_checkoption(lua, 1, "collect", kOptions)];
+  luaL_optnumber(lua, 2, 0);
   if (option == "count" || option == "step") {
     lua_settop(lua, 1);  // one basic step
     return call_wrapped(lua);
   }
   if (option == "collect") Sandbox::of(lua).collect_garbage();
-  lua_pushinteger(lua, 0);
+  lua_pushinteger(lua, option.starts_with("set") ? LUAI_GCPAUSE : 0);  // both default to 200
   return 1;
 }
 
@@ -129,17 +129,18 @@ int random_number(lua_State* lua) {
     lua_pushnumber(lua, fraction);
     return 1;
   }
-  const lua_Integer low = lua_gettop(lua) > 1 ? luaL_checkinteger(lua, 1) : 1;
-  const lua_Integer high = luaL_checkinteger(lua, lua_gettop(lua) > 1 ? 2 : 1);
-  luaL_argcheck(lua, low <= high, lua_gettop(lua) > 1 ? 2 : 1, "interval is empty");
-  lua_pushnumber(lua,
-                 std::floor(fraction * (static_cast<double>(high) - static_cast<double>(low) + 1)) +
-                     static_cast<double>(low));
+  const int count = lua_gettop(lua);
+  if (count > 2) return luaL_error(lua, "wrong number of arguments");
+  const std::int64_t low = count == 2 ? check_int(lua, 1) : 1;
+  const std::int64_t high = check_int(lua, count);
+  luaL_argcheck(lua, low <= high, count, "interval is empty");
+  const auto size = static_cast<std::int32_t>(high - low + 1);  // overflows as in Redis
+  lua_pushnumber(lua, std::floor(fraction * size) + static_cast<double>(low));
   return 1;
 }
 
 int seed_random_numbers(lua_State* lua) {
-  const auto seed = static_cast<std::uint32_t>(luaL_checkinteger(lua, 1));
+  const auto seed = static_cast<std::uint32_t>(check_int(lua, 1));
   ScriptContext::of(lua).random_state = (std::uint64_t{seed} << 16U) | 0x330EU;  // as srand48()
   return 0;
 }

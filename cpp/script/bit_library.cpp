@@ -10,14 +10,11 @@
 namespace kvcluster::script {
 namespace {
 
+// As in Redis, the addition moves the rounded number into the low bits of the mantissa. Beyond
+// 2^51, these bits are not the number modulo 2^32, but scripts that compute hashes depend on them.
 std::uint32_t check_bits(lua_State* lua, int argument) {
-  // Reduce the number modulo 2^32.
-  constexpr double kTwoPow32 = 4294967296.0;
-  const double number = luaL_checknumber(lua, argument);
-  if (!std::isfinite(number)) return 0;
-  // As exact as fmod, but faster: fmod takes one step per bit.
-  const double rounded = std::rint(number);
-  return static_cast<std::uint32_t>(rounded - std::floor(rounded / kTwoPow32) * kTwoPow32);
+  const double shifted = luaL_checknumber(lua, argument) + 0x1.8p52;
+  return static_cast<std::uint32_t>(std::bit_cast<std::uint64_t>(shifted));
 }
 
 int push_bits(lua_State* lua, std::uint32_t bits) {
@@ -45,7 +42,7 @@ int shift_op(lua_State* lua) {
 int to_hex(lua_State* lua) {
   const std::uint32_t bits = check_bits(lua, 1);
   const std::int32_t requested =
-      lua_isnoneornil(lua, 2) ? 8 : static_cast<std::int32_t>(check_bits(lua, 2));
+      lua_isnone(lua, 2) ? 8 : static_cast<std::int32_t>(check_bits(lua, 2));
   const std::int64_t digits = requested;  // negating INT32_MIN would overflow (CVE-2024-31449)
   const auto width = std::min<std::int64_t>(std::abs(digits), 8);
   const Bytes hex = digits < 0 ? fmt::format("{:08X}", bits) : fmt::format("{:08x}", bits);

@@ -41,6 +41,13 @@ void set_functions(lua_State* lua, std::span<const LuaFunction> functions) {
   }
 }
 
+void set_version(lua_State* lua, const char* name, const char* version) {
+  lua_pushstring(lua, name);
+  lua_setfield(lua, -2, "_NAME");
+  lua_pushstring(lua, version);
+  lua_setfield(lua, -2, "_VERSION");
+}
+
 void wrap_functions(lua_State* lua, std::span<const LuaFunction> wrappers) {
   for (const auto& [name, wrapper] : wrappers) {
     lua_getfield(lua, -1, name);

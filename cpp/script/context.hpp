@@ -9,6 +9,7 @@
 
 #include "base/bytes.hpp"
 #include "script/interpreter.hpp"
+#include "script/numbers.hpp"
 #include "script/sandbox.hpp"
 
 namespace kvcluster::script {
@@ -81,6 +82,10 @@ class StringBuilder {
 [[nodiscard]] BytesView check_string(lua_State* lua, int argument);
 [[nodiscard]] BytesView string_at(lua_State* lua, int index);
 void push_string(lua_State* lua, BytesView bytes);
+// Returns the text before the first zero byte. Redis treats some arguments as C strings.
+[[nodiscard]] inline BytesView until_zero(BytesView text) {
+  return text.substr(0, text.find('\0'));
+}
 
 // Like luaL_error and luaL_checkstack, but they also record the hit of LimitKind::kLuaStack.
 int raise_stack_limit(lua_State* lua, const char* format, auto... values) {
@@ -97,6 +102,8 @@ struct LuaFunction {
 };
 // Sets fields of the table on top of the stack.
 void set_functions(lua_State* lua, std::span<const LuaFunction> functions);
+// Sets _NAME and _VERSION, which name the library whose behavior ours has.
+void set_version(lua_State* lua, const char* name, const char* version);
 // Like set_functions(), but each function can reach the one that it replaces by call_wrapped().
 void wrap_functions(lua_State* lua, std::span<const LuaFunction> wrappers);
 // Calls the C function in upvalue 1 on the current stack. Requires: it has no upvalues itself.
@@ -118,5 +125,7 @@ void open_redis_library(lua_State* lua);   // redis, server
 void push_loading_globals(lua_State* lua);
 int register_function(lua_State* lua);
 int decode_json(lua_State* lua);
+// Returns the settings of the running cjson function.
+[[nodiscard]] JsonSettings& json_settings(lua_State* lua);
 
 }  // namespace kvcluster::script

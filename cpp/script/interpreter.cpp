@@ -33,10 +33,13 @@ void to_error_text(lua_State* lua) {
     lua_pushstring(lua, lua_toboolean(lua, error) != 0 ? "ERR true" : "ERR false");
   } else if (!lua_istable(lua, error)) {
     lua_pushfstring(lua, "ERR %s", luaL_typename(lua, error));
-  } else if (!push_field(lua, error, "err", LUA_TSTRING)) {
+  } else if (!push_field(lua, error, "err", LUA_TSTRING) &&
+             !push_field(lua, error, "err", LUA_TNUMBER)) {
     lua_pushliteral(lua, "ERR unknown error");
   }
+  push_string(lua, until_zero(string_at(lua, -1)));
   lua_replace(lua, error);
+  lua_settop(lua, error);
 }
 
 // An error handler that leaves the error unchanged. Lua has no code for a stack overflow, but a

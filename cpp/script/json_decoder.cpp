@@ -1,5 +1,6 @@
 // cjson.decode. As in Redis, strings may hold any bytes, and by default a number is whatever strtod
 // accepts.
+#include <algorithm>
 #include <charconv>
 #include <cstdint>
 #include <cstdlib>
@@ -40,9 +41,8 @@ class JsonDecoder {
     if (consume("null")) return lua_pushlightuserdata(lua_, nullptr);
     char* end = nullptr;
     lua_pushnumber(lua_, std::strtod(pos_, &end));
-    if (end == pos_ || *pos_ == '.') fail_at_token("value");
-    if (ScriptContext::of(lua_).json.decode_invalid_numbers == JsonSettings::Mode::kOff)
-      check_number({pos_, end});
+    if (end == pos_ || BytesView(".\v\f").contains(*pos_)) fail_at_token("value");
+    if (settings_.decode_invalid_numbers == JsonSettings::Mode::kOff) check_number({pos_, end});
     pos_ = end;
   }
 
@@ -55,7 +55,7 @@ class JsonDecoder {
   }
 
   void push_table(int depth) {
-    if (depth > ScriptContext::of(lua_).json.decode_depth) {
+    if (depth > std::min(settings_.decode_depth, JsonSettings::kMaxDepth)) {
       raise_stack_limit(lua_, "Found too many nested data structures (%d) at character %d", depth,
                         offset());
     }
@@ -163,6 +163,7 @@ class JsonDecoder {
   [[nodiscard]] int offset() const { return static_cast<int>(pos_ - text_); }
 
   lua_State* lua_;
+  const JsonSettings& settings_ = json_settings(lua_);
   const char* text_;
   const char* pos_;
 };
@@ -171,7 +172,10 @@ class JsonDecoder {
 
 int decode_json(lua_State* lua) {
   luaL_argcheck(lua, lua_gettop(lua) == 1, 1, "expected 1 argument");
-  JsonDecoder(lua, luaL_checkstring(lua, 1)).push_document();
+  const BytesView text = check_string(lua, 1);
+  if (text.size() > 1 && text.substr(0, 2).contains('\0'))
+    return luaL_error(lua, "JSON parser does not support UTF-16 or UTF-32");
+  JsonDecoder(lua, text.data()).push_document();
   return 1;
 }
 

@@ -40,7 +40,7 @@ void append_quoted(BytesView text, StringBuilder& out) {
 
 void append_json_number(lua_State* lua, int index, StringBuilder& out) {
   const double number = lua_tonumber(lua, index);
-  const JsonSettings& settings = ScriptContext::of(lua).json;
+  const JsonSettings& settings = json_settings(lua);
   if (!std::isfinite(number) && settings.encode_invalid_numbers != kOn) {
     if (settings.encode_invalid_numbers == kNull) return out.append("null");
     luaL_error(lua, "Cannot serialise number: must not be NaN or Inf");
@@ -101,8 +101,8 @@ void append_json(lua_State* lua, int index, int depth, StringBuilder& out) {
     default:
       luaL_error(lua, "Cannot serialise %s: type not supported", luaL_typename(lua, index));
   }
-  const JsonSettings& settings = ScriptContext::of(lua).json;
-  if (depth == settings.encode_depth) {
+  const JsonSettings& settings = json_settings(lua);
+  if (depth == std::min(settings.encode_depth, JsonSettings::kMaxDepth)) {
     raise_stack_limit(lua, "Cannot serialise, excessive depth (%d)", depth + 1);
   }
   reserve_stack(lua, 4, "JSON");
@@ -131,14 +131,14 @@ int encode_json(lua_State* lua) {
 JsonSettings& begin_json_setting(lua_State* lua, int count) {
   luaL_argcheck(lua, lua_gettop(lua) <= count, count + 1, "found too many arguments");
   lua_settop(lua, count);
-  return ScriptContext::of(lua).json;
+  return json_settings(lua);
 }
 
 void update_integer(lua_State* lua, int argument, int& setting, int min, int max = INT_MAX) {
-  const double value = std::trunc(luaL_optnumber(lua, argument, setting));
+  const int value = luaL_opt(lua, check_int, argument, setting);
   luaL_argcheck(lua, value >= min && value <= max, argument,
                 lua_pushfstring(lua, "expected integer between %d and %d", min, max));
-  setting = static_cast<int>(value);
+  setting = value;
   lua_pushinteger(lua, setting);
 }
 
@@ -161,10 +161,7 @@ int set_json_mode(lua_State* lua) {
 
 template <int JsonSettings::* kDepth>
 int set_json_depth(lua_State* lua) {
-  int& depth = begin_json_setting(lua, 1).*kDepth;
-  update_integer(lua, 1, depth, 1);
-  depth = std::min(depth, JsonSettings::kMaxDepth);
-  lua_pushinteger(lua, depth);
+  update_integer(lua, 1, begin_json_setting(lua, 1).*kDepth, 1);
   return 1;
 }
 
@@ -193,13 +190,34 @@ constexpr LuaFunction kJsonFunctions[] = {
     {"encode_sparse_array", set_sparse_arrays},
 };
 
-}  // namespace
-
-void open_json_library(lua_State* lua) {
-  lua_createtable(lua, 0, 12);
-  set_functions(lua, kJsonFunctions);
+// The functions from cjson.new() share an upvalue with their settings. Those of the global table
+// have nil there, and use the settings of the current call.
+template <bool kOwnsSettings>
+int push_json_library(lua_State* lua) {
+  lua_pushnil(lua);
+  if (kOwnsSettings) new (lua_newuserdata(lua, sizeof(JsonSettings))) JsonSettings;
+  lua_createtable(lua, 0, 16);
+  for (const auto& [name, function] : kJsonFunctions) {
+    lua_pushvalue(lua, -2);
+    lua_pushcclosure(lua, function, 1);
+    lua_setfield(lua, -2, name);
+  }
+  set_functions(lua, {{{"new", push_json_library<true>}}});
+  set_version(lua, "cjson", "2.1.0");
   lua_pushlightuserdata(lua, nullptr);
   lua_setfield(lua, -2, "null");
+  return 1;
+}
+
+}  // namespace
+
+JsonSettings& json_settings(lua_State* lua) {
+  void* const own = lua_touserdata(lua, lua_upvalueindex(1));
+  return own != nullptr ? *static_cast<JsonSettings*>(own) : ScriptContext::of(lua).json;
+}
+
+void open_json_library(lua_State* lua) {
+  push_standard_library(lua, push_json_library<false>);
   lua_setglobal(lua, "cjson");
 }
 

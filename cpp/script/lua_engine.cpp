@@ -46,6 +46,12 @@ const Command* find_connection_command(BytesView name) {
   return nullptr;
 }
 
+bool is_forbidden_in_script(BytesView name) {
+  return std::ranges::any_of(kForbiddenCommands, [name](BytesView other) {
+    return kv::equals_ignoring_case(name, other);
+  });
+}
+
 // Runs each command of a script as if its user had sent it.
 class CommandRunner final : public ScriptHost {
  public:
@@ -66,16 +72,14 @@ class CommandRunner final : public ScriptHost {
       return run_data_command(*command, args);
     if (const auto* const command = find_connection_command(name))
       return run_connection_command(*command, args);
-    const auto matches_name = [name](BytesView other) {
-      return kv::equals_ignoring_case(name, other);
-    };
-    return std::ranges::any_of(kForbiddenCommands, matches_name) ? not_allowed_in_script()
-                                                                 : unknown_in_script();
+    return is_forbidden_in_script(name) ? not_allowed_in_script() : unknown_in_script();
   }
 
   Reply acl_check_cmd(std::span<const BytesView> args) override {
     const Command* command = kv::find_data_command(args[0]);
     if (command == nullptr) command = find_connection_command(args[0]);
+    if (permissions_ == nullptr && (command != nullptr || is_forbidden_in_script(args[0])))
+      return Reply::integer(1);
     if (command == nullptr || !command->accepts_arity(args.size())) {
       return Reply::error("ERR Invalid command passed to redis.acl_check_cmd()");
     }

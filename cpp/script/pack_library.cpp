@@ -1,6 +1,7 @@
 // The cmsgpack library (MessagePack) and the struct library (C binary layouts).
 #include <algorithm>
 #include <bit>
+#include <cctype>
 #include <cmath>
 #include <cstdint>
 #include <optional>
@@ -141,13 +142,10 @@ class Unpacker {
         return lua_pushboolean(lua_, 0);
       case 0xC3:
         return lua_pushboolean(lua_, 1);
-      case 0xC4:
       case 0xD9:
         return push_string(lua_, read_bytes(read_uint(1)));
-      case 0xC5:
       case 0xDA:
         return push_string(lua_, read_bytes(read_uint(2)));
-      case 0xC6:
       case 0xDB:
         return push_string(lua_, read_bytes(read_uint(4)));
       case 0xCA:
@@ -160,14 +158,13 @@ class Unpacker {
         return lua_pushnumber(lua_, static_cast<double>(read_uint(2)));
       case 0xCE:
         return lua_pushnumber(lua_, static_cast<double>(read_uint(4)));
-      case 0xCF:
-        return lua_pushnumber(lua_, static_cast<double>(read_uint(8)));
       case 0xD0:
         return lua_pushnumber(lua_, static_cast<std::int8_t>(read_uint(1)));
       case 0xD1:
         return lua_pushnumber(lua_, static_cast<std::int16_t>(read_uint(2)));
       case 0xD2:
         return lua_pushnumber(lua_, static_cast<std::int32_t>(read_uint(4)));
+      case 0xCF:  // Redis reads this unsigned type as signed
       case 0xD3:
         return lua_pushnumber(lua_, static_cast<double>(static_cast<std::int64_t>(read_uint(8))));
       case 0xDC:
@@ -204,9 +201,6 @@ class Unpacker {
     lua_createtable(lua_, 0, 0);
     for (std::uint64_t i = 0; i < count; ++i) {
       push_next(depth + 1);
-      if (lua_isnil(lua_, -1) || lua_tonumber(lua_, -1) != lua_tonumber(lua_, -1)) {
-        luaL_error(lua_, "Bad data format in input.");  // nil and NaN are invalid keys
-      }
       push_next(depth + 1);
       lua_rawset(lua_, -3);
     }
@@ -216,9 +210,10 @@ class Unpacker {
   BytesView in_;
 };
 
-// Unpacks up to `limit` values (0 for all) starting at `offset`. With `return_offset`, the first
-// result is the next offset, or -1 at the end of the input.
-int unpack_values(lua_State* lua, lua_Integer limit, lua_Integer offset, bool return_offset) {
+// Unpacks up to `limit` values starting at `offset`. The first result is the next offset, or -1 at
+// the end of the input. If both arguments are 0, it returns all values and no offset.
+int unpack_values(lua_State* lua, lua_Integer limit, lua_Integer offset) {
+  const bool return_offset = limit != 0 || offset != 0;
   const BytesView text = check_string(lua, 1);
   if (offset < 0 || limit < 0)
     return luaL_error(lua, "Invalid request to unpack with offset of %d and limit of %d.",
@@ -230,7 +225,7 @@ int unpack_values(lua_State* lua, lua_Integer limit, lua_Integer offset, bool re
   Unpacker unpacker(lua, text.substr(static_cast<std::size_t>(offset)));
   const int stack_base = lua_gettop(lua);
   if (return_offset) lua_pushnil(lua);
-  for (lua_Integer i = 0; unpacker.remaining() > 0 && (limit == 0 || i < limit); ++i) {
+  for (lua_Integer i = 0; unpacker.remaining() > 0 && (!return_offset || i < limit); ++i) {
     unpacker.push_next();
   }
   if (return_offset) {
@@ -242,13 +237,10 @@ int unpack_values(lua_State* lua, lua_Integer limit, lua_Integer offset, bool re
   return lua_gettop(lua) - stack_base;
 }
 
-int unpack(lua_State* lua) { return unpack_values(lua, 0, 0, /*return_offset=*/false); }
-int unpack_one(lua_State* lua) {
-  return unpack_values(lua, 1, luaL_optinteger(lua, 2, 0), /*return_offset=*/true);
-}
+int unpack(lua_State* lua) { return unpack_values(lua, 0, 0); }
+int unpack_one(lua_State* lua) { return unpack_values(lua, 1, optional_integer(lua, 2, 0)); }
 int unpack_limit(lua_State* lua) {
-  return unpack_values(lua, luaL_checkinteger(lua, 2), luaL_optinteger(lua, 3, 0),
-                       /*return_offset=*/true);
+  return unpack_values(lua, to_integer(luaL_checknumber(lua, 2)), optional_integer(lua, 3, 0));
 }
 
 constexpr LuaFunction kMessagePackFunctions[] = {
@@ -256,7 +248,8 @@ constexpr LuaFunction kMessagePackFunctions[] = {
 
 // --- struct ---
 
-// One item of a format string, such as "<I4", "c0" or "s".
+// One item of a format string, such as "<I4", "c0" or "s". Options such as "<" and the padding
+// byte "x" have no value, and their kind is ' '.
 struct FormatItem {
   char kind = '\0';
   std::size_t size = 0;
@@ -266,32 +259,21 @@ struct FormatItem {
 
 class Format {
  public:
-  Format(lua_State* lua, BytesView text) : lua_(lua), text_(text) {}
+  // The format is the first argument. struct.size ignores unknown letters and digits.
+  explicit Format(lua_State* lua, bool is_lenient = false)
+      : lua_(lua), text_(until_zero(check_string(lua, 1))), is_lenient_(is_lenient) {}
 
   // Returns the next item, aligned for byte `offset`, or nullopt at the end of the format.
   std::optional<FormatItem> next(std::size_t offset) {
-    while (!text_.empty()) {
-      tick(lua_);
-      const char kind = text_.front();
-      text_.remove_prefix(1);
-      switch (kind) {
-        case ' ':
-          continue;
-        case '<':
-        case '=':
-          big_endian_ = false;
-          continue;
-        case '>':
-          big_endian_ = true;
-          continue;
-        case '!':
-          alignment_ = check_alignment(parse_size(8));
-          continue;
-        default:
-          return parse_item(kind, offset);
-      }
-    }
-    return std::nullopt;
+    if (text_.empty()) return std::nullopt;
+    tick(lua_);
+    const char kind = text_.front();
+    text_.remove_prefix(1);
+    if (kind == '<' || kind == '>') big_endian_ = kind == '>';
+    if (kind == '!') alignment_ = check_alignment(parse_size(8));
+    if (BytesView(" <>!x").contains(kind))
+      return FormatItem{.kind = ' ', .size = kind == 'x' ? 1U : 0U};
+    return parse_item(kind, offset);
   }
 
  private:
@@ -314,7 +296,6 @@ class Format {
     switch (kind) {
       case 'b':
       case 'B':
-      case 'x':
         item.size = 1;
         break;
       case 'h':
@@ -333,9 +314,7 @@ class Format {
       case 'i':
       case 'I':
         item.size = parse_size(4);
-        if (item.size == 0 || item.size > 8)
-          luaL_error(lua_, "integral size %d is larger than limit of 8",
-                     static_cast<int>(item.size));
+        if (item.size > 32) luaL_error(lua_, "integral size is larger than limit of 32");
         break;
       case 'c':
         item.size = parse_size(1);
@@ -343,24 +322,33 @@ class Format {
       case 's':
         return item;
       default:
+        if (is_lenient_ && std::isalnum(static_cast<unsigned char>(kind)) != 0)
+          return {.kind = ' '};
         luaL_error(lua_, "invalid format option '%c'", kind);
     }
     const std::size_t alignment = std::min(item.size, alignment_);
-    if (alignment > 1 && kind != 'x')
-      item.padding = (alignment - (offset & (alignment - 1))) & (alignment - 1);
+    if (alignment > 1) item.padding = (alignment - (offset & (alignment - 1))) & (alignment - 1);
     return item;
   }
 
   lua_State* lua_;
   BytesView text_;
+  bool is_lenient_;
   std::size_t alignment_ = 1;
   bool big_endian_ = false;
 };
 
+// Like to_integer(), for C's conversion to an unsigned type.
+std::uint64_t to_unsigned(double number) {
+  if (number >= 0x1p63) return number < 0x1p64 ? static_cast<std::uint64_t>(number) : 0;
+  return static_cast<std::uint64_t>(to_integer(number));
+}
+
+// Only the low 8 bytes of an integer are significant. The others are written as zeros.
 void append_in_byte_order(std::uint64_t bits, const FormatItem& item, StringBuilder& out) {
   Bytes bytes;
-  kv::append_big_endian(bits, item.size, bytes);
-  if (!item.big_endian) std::ranges::reverse(bytes);
+  for (; bytes.size() < item.size; bits >>= 8U) bytes += static_cast<char>(bits);
+  if (item.big_endian) std::ranges::reverse(bytes);
   out.append(bytes);
 }
 
@@ -371,13 +359,13 @@ std::uint64_t read_in_byte_order(const FormatItem& item, BytesView bytes) {
 }
 
 int pack_struct(lua_State* lua) {
-  Format format(lua, check_string(lua, 1));
+  Format format(lua);
   StringBuilder out(lua);
   int argument = 1;
   while (const auto item = format.next(out.view().size())) {
     out.append(Bytes(item->padding, '\0'));
-    if (item->kind == 'x') {
-      out.append(BytesView("\0", 1));
+    if (item->kind == ' ') {
+      out.append(Bytes(item->size, '\0'));
     } else if (item->kind == 's' || item->kind == 'c') {
       const BytesView text = check_string(lua, ++argument);
       const std::size_t size = item->kind == 's' || item->size == 0 ? text.size() : item->size;
@@ -386,18 +374,9 @@ int pack_struct(lua_State* lua) {
       if (item->kind == 's') out.append(BytesView("\0", 1));
     } else {
       const double number = luaL_checknumber(lua, ++argument);
-      std::uint64_t bits = 0;
-      if (item->kind == 'f') {
-        bits = std::bit_cast<std::uint32_t>(static_cast<float>(number));
-      } else if (item->kind == 'd') {
-        bits = std::bit_cast<std::uint64_t>(number);
-      } else {
-        constexpr double kTwoPow63 = 9223372036854775808.0;  // 2^63
-        luaL_argcheck(lua, number >= -kTwoPow63 && number < 2 * kTwoPow63, argument,
-                      "integer out of range");
-        bits = number < 0 ? static_cast<std::uint64_t>(static_cast<std::int64_t>(number))
-                          : static_cast<std::uint64_t>(number);
-      }
+      std::uint64_t bits = to_unsigned(number);
+      if (item->kind == 'f') bits = std::bit_cast<std::uint32_t>(static_cast<float>(number));
+      if (item->kind == 'd') bits = std::bit_cast<std::uint64_t>(number);
       append_in_byte_order(bits, *item, out);
     }
   }
@@ -412,16 +391,17 @@ void push_unpacked(lua_State* lua, const FormatItem& item, BytesView bytes) {
   if (item.kind == 'd') return lua_pushnumber(lua, std::bit_cast<double>(bits));
   const bool is_signed = item.kind >= 'a';
   if (!is_signed) return lua_pushnumber(lua, static_cast<double>(bits));
-  const unsigned unused_bits = 64U - 8U * static_cast<unsigned>(item.size);
+  // x86-64 takes the count of this shift modulo 64, so Redis misplaces the sign beyond 8 bytes.
+  const std::uint64_t sign = ~std::uint64_t{0} << ((8 * item.size - 1) % 64);
   lua_pushnumber(
-      lua, static_cast<double>(static_cast<std::int64_t>(bits << unused_bits) >> unused_bits));
+      lua, static_cast<double>(static_cast<std::int64_t>((bits & sign) != 0 ? bits | sign : bits)));
 }
 
 int unpack_struct(lua_State* lua) {
-  Format format(lua, check_string(lua, 1));
+  Format format(lua);
   const BytesView text = check_string(lua, 2);
-  const lua_Integer start = luaL_optinteger(lua, 3, 1);
-  luaL_argcheck(lua, start > 0, 3, "offset must be 1 or greater");
+  const lua_Integer start = optional_integer(lua, 3, 1);
+  luaL_argcheck(lua, start != 0, 3, "offset must be 1 or greater");
   std::size_t offset = static_cast<std::size_t>(start) - 1;
   const int stack_base = lua_gettop(lua);
   while (const auto item = format.next(offset)) {
@@ -431,10 +411,7 @@ int unpack_struct(lua_State* lua) {
     if (item->kind == 'c' && size == 0) {  // the previous value is the length
       if (lua_gettop(lua) == stack_base || lua_isnumber(lua, -1) == 0)
         return luaL_error(lua, "format 'c0' needs a previous size");
-      const double length = lua_tonumber(lua, -1);
-      luaL_argcheck(lua, length >= 0 && length <= static_cast<double>(text.size()), 2,
-                    "data string too short");
-      size = static_cast<std::size_t>(length);
+      size = to_unsigned(lua_tonumber(lua, -1));
       lua_pop(lua, 1);
     }
     luaL_argcheck(lua, offset <= text.size() && size <= text.size() - offset, 2,
@@ -448,7 +425,7 @@ int unpack_struct(lua_State* lua) {
       size = end + 1 - offset;
     } else if (item->kind == 'c') {
       push_string(lua, text.substr(offset, size));
-    } else if (item->kind != 'x') {
+    } else if (item->kind != ' ') {
       push_unpacked(lua, *item, text.substr(offset, size));
     }
     offset += size;
@@ -458,7 +435,7 @@ int unpack_struct(lua_State* lua) {
 }
 
 int size_of_struct(lua_State* lua) {
-  Format format(lua, check_string(lua, 1));
+  Format format(lua, /*is_lenient=*/true);
   std::size_t size = 0;
   while (const auto item = format.next(size)) {
     luaL_argcheck(
@@ -478,6 +455,7 @@ constexpr LuaFunction kStructFunctions[] = {
 void open_pack_library(lua_State* lua) {
   lua_createtable(lua, 0, 4);
   set_functions(lua, kMessagePackFunctions);
+  set_version(lua, "cmsgpack", "lua-cmsgpack 0.4.0");
   lua_setglobal(lua, "cmsgpack");
   lua_createtable(lua, 0, 4);
   set_functions(lua, kStructFunctions);

@@ -3,8 +3,6 @@
 #include <algorithm>
 #include <cctype>
 
-#include "script/context.hpp"
-
 namespace kvcluster::script {
 namespace {
 
@@ -176,7 +174,8 @@ Pattern::MatchEnd Pattern::match_balanced(std::size_t pos, std::size_t item) con
 // %1 to %9: matches the text of an earlier capture.
 Pattern::MatchEnd Pattern::match_backreference(std::size_t pos, char digit) const {
   const Capture& source = capture(digit - '1');
-  if (source.length < 0) luaL_error(lua_, "invalid capture index");
+  if (source.length == Capture::kPosition) return std::nullopt;
+  if (source.length == Capture::kOpen) luaL_error(lua_, "invalid capture index");
   const BytesView captured = text_.substr(source.start, static_cast<std::size_t>(source.length));
   sandbox_.tick(captured.size());
   return text_.substr(pos).starts_with(captured) ? MatchEnd(pos + captured.size()) : std::nullopt;

@@ -9,15 +9,16 @@
 #include <optional>
 
 #include "base/bytes.hpp"
-#include "script/sandbox.hpp"
+#include "script/context.hpp"
 
 namespace kvcluster::script {
 
 class Pattern {
  public:
   // `text` and `pattern` must outlive this object. All methods raise failures as Lua errors.
+  // As in Lua 5.1, the pattern ends at its first zero byte.
   Pattern(lua_State* lua, BytesView text, BytesView pattern)
-      : lua_(lua), sandbox_(Sandbox::of(lua)), text_(text), pattern_(pattern) {}
+      : lua_(lua), sandbox_(Sandbox::of(lua)), text_(text), pattern_(until_zero(pattern)) {}
 
   // Returns the end of the match that begins at `start`, or nullopt if there is none.
   [[nodiscard]] std::optional<std::size_t> match(std::size_t start);

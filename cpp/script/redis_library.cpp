@@ -2,8 +2,7 @@
 #include <absl/container/inlined_vector.h>
 #include <fmt/format.h>
 
-#include <array>
-#include <cmath>
+#include <algorithm>
 
 #include "kv/commands/scripting/sha1.hpp"
 #include "kv/redis_version.hpp"
@@ -14,34 +13,28 @@
 namespace kvcluster::script {
 namespace {
 
-// Replaces a number by text that round-trips, which Lua's own conversion does not. As in Redis 7.4,
-// integers up to 2^62 have no exponent, so commands such as INCRBY accept them.
-void format_argument(lua_State* lua, int index) {
-  constexpr double kMaxInteger = 0x1p62;
-  const double number = lua_tonumber(lua, index);
-  std::array<char, 32> digits{};
-  char* end = std::trunc(number) == number && std::abs(number) <= kMaxInteger
-                  ? fmt::format_to(digits.data(), "{}", static_cast<std::int64_t>(number))
-                  : fmt::format_to(digits.data(), "{}", number);
-  push_string(lua, {digits.data(), end});
-  lua_replace(lua, index);
+// Replaces numbers by their text. If the arguments form no command, pushes an error and returns
+// false.
+bool convert_arguments(lua_State* lua) {
+  const int count = lua_gettop(lua);
+  int index = 1;
+  for (; index <= count && lua_isstring(lua, index) != 0; ++index) {
+    if (lua_type(lua, index) != LUA_TNUMBER) continue;
+    push_string(lua, format_argument(lua_tonumber(lua, index)));
+    lua_replace(lua, index);
+  }
+  if (count > 0 && index > count) return true;
+  push_tagged(lua, "err",
+              count == 0 ? "ERR Please specify at least one argument for this redis lib call"
+                         : "ERR Lua redis lib command arguments must be strings or integers");
+  return false;
 }
 
 // Passes all arguments to the host. The reply is not charged.
 Reply call_host(lua_State* lua, Reply (ScriptHost::*method)(std::span<const BytesView>)) {
-  const int count = lua_gettop(lua);
-  if (count == 0) {
-    return Reply::error("ERR Please specify at least one argument for this redis lib call");
-  }
   absl::InlinedVector<BytesView, 8> args;
   std::size_t bytes = 0;
-  for (int i = 1; i <= count; ++i) {
-    if (lua_type(lua, i) == LUA_TNUMBER) format_argument(lua, i);
-    if (lua_type(lua, i) != LUA_TSTRING) {
-      return Reply::error("ERR Lua redis lib command arguments must be strings or integers");
-    }
-    bytes += args.emplace_back(string_at(lua, i)).size();
-  }
+  for (int i = 1; i <= lua_gettop(lua); ++i) bytes += args.emplace_back(string_at(lua, i)).size();
   ScriptContext& context = ScriptContext::of(lua);
   // Commands assume that their arguments fit in memory, but these may repeat one long string.
   context.charge(bytes);
@@ -67,12 +60,14 @@ void return_reply(lua_State* lua, const Reply& reply) {
 // redis.call, which raises an error, and redis.pcall, which returns it.
 template <bool kRaises>
 int call_command(lua_State* lua) {
+  if (!convert_arguments(lua)) return kRaises ? lua_error(lua) : 1;
   const Reply reply = call_host(lua, &ScriptHost::call);
   return_reply(lua, reply);
   return kRaises && reply.is_error() ? lua_error(lua) : 1;
 }
 
 int acl_check_cmd(lua_State* lua) {
+  if (!convert_arguments(lua)) return lua_error(lua);
   const Reply reply = call_host(lua, &ScriptHost::acl_check_cmd);
   return_reply(lua, reply);
   if (reply.is_error()) return lua_error(lua);
@@ -88,10 +83,13 @@ bool has_one_string(lua_State* lua) {
 
 int error_reply(lua_State* lua) {
   if (!has_one_string(lua)) return 1;
-  BytesView text = string_at(lua, 1);
+  BytesView text = error_line(string_at(lua, 1));
   if (text.starts_with('-')) text.remove_prefix(1);
-  const bool has_code = text.find(' ') != BytesView::npos;
-  push_tagged(lua, "err", has_code ? Bytes(text) : fmt::format("ERR {}", text));
+  const std::size_t space = text.find(' ');
+  const BytesView code = space == BytesView::npos ? "ERR" : text.substr(0, space);
+  if (space != BytesView::npos) text.remove_prefix(space + 1);
+  text.remove_prefix(std::min(text.find_first_not_of("\r\n"), text.size()));
+  push_tagged(lua, "err", fmt::format("{} {}", code, text));
   return 1;
 }
 
@@ -101,36 +99,53 @@ int status_reply(lua_State* lua) {
 }
 
 int sha1_hex_of(lua_State* lua) {
-  if (lua_gettop(lua) != 1) return luaL_error(lua, "wrong number of arguments");
-  const BytesView text = check_string(lua, 1);
+  require(lua, lua_gettop(lua) == 1, "ERR wrong number of arguments");
+  const BytesView text = string_at(lua, 1);  // empty for other types, such as a missing key's false
   tick(lua, text.size());
   push_string(lua, kv::sha1_hex(text));
   return 1;
 }
 
+int first_as_int(lua_State* lua) { return to_integer<int>(lua_tonumber(lua, 1)); }
+
 int set_resp(lua_State* lua) {
-  if (lua_gettop(lua) != 1) return luaL_error(lua, "redis.setresp() requires one argument.");
-  const lua_Integer version = luaL_checkinteger(lua, 1);
-  if (version != 2 && version != 3) return luaL_error(lua, "RESP version must be 2 or 3.");
+  require(lua, lua_gettop(lua) == 1, "ERR redis.setresp() requires one argument.");
+  const int version = first_as_int(lua);
+  require(lua, version == 2 || version == 3, "ERR RESP version must be 2 or 3.");
   ScriptContext::of(lua).resp3 = version == 3;
   return 0;
 }
 
-// Scripts are always replicated by their effects.
-int return_true(lua_State* lua) {
-  lua_pushboolean(lua, 1);
+// Scripts cannot write to the log, be debugged, or exclude a write from replication. The following
+// functions only return what Redis returns.
+template <bool kValue>
+int return_boolean(lua_State* lua) {
+  lua_pushboolean(lua, kValue ? 1 : 0);
   return 1;
 }
 
-// Scripts cannot write to the log, be debugged, or exclude a write from replication.
 int do_nothing(lua_State* /*lua*/) { return 0; }
 
+int check_log(lua_State* lua) {
+  require(lua, lua_gettop(lua) >= 2, "ERR redis.log() requires two arguments or more.");
+  require(lua, lua_isnumber(lua, 1) != 0, "ERR First argument must be a number (log level).");
+  require(lua, first_as_int(lua) >= 0 && first_as_int(lua) <= 3, "ERR Invalid log level.");
+  return 0;
+}
+
+int check_set_repl(lua_State* lua) {
+  require(lua, lua_gettop(lua) == 1, "ERR redis.set_repl() requires one argument.");
+  require(lua, first_as_int(lua) >= 0 && first_as_int(lua) <= 3,
+          "ERR Invalid replication flags. Use REPL_AOF, REPL_REPLICA, REPL_ALL or REPL_NONE.");
+  return 0;
+}
+
 constexpr LuaFunction kRedisFunctions[] = {
-    {"acl_check_cmd", acl_check_cmd}, {"breakpoint", do_nothing},
+    {"acl_check_cmd", acl_check_cmd}, {"breakpoint", return_boolean<false>},
     {"call", call_command<true>},     {"debug", do_nothing},
-    {"error_reply", error_reply},     {"log", do_nothing},
-    {"pcall", call_command<false>},   {"replicate_commands", return_true},
-    {"set_repl", do_nothing},         {"setresp", set_resp},
+    {"error_reply", error_reply},     {"log", check_log},
+    {"pcall", call_command<false>},   {"replicate_commands", return_boolean<true>},
+    {"set_repl", check_set_repl},     {"setresp", set_resp},
     {"sha1hex", sha1_hex_of},         {"status_reply", status_reply},
 };
 
@@ -163,6 +178,7 @@ void open_redis_library(lua_State* lua) {
 }
 
 void push_loading_globals(lua_State* lua) {
+  // redis.log checks nothing here, because a library that an older version stored must still load.
   constexpr LuaFunction kLoadTimeFunctions[] = {{"log", do_nothing},
                                                 {"register_function", register_function}};
   lua_createtable(lua, 0, 2);

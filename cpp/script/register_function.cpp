@@ -11,12 +11,6 @@ namespace {
 
 constexpr int kCallbackIndex = 2;  // Lua stack index
 
-void require(lua_State* lua, bool condition, BytesView error) {
-  if (condition) return;
-  push_tagged(lua, "err", error);
-  lua_error(lua);
-}
-
 Bytes required_string(lua_State* lua, int index, BytesView error) {
   require(lua, lua_isstring(lua, index) != 0, error);
   const BytesView text = string_at(lua, index);

@@ -12,7 +12,7 @@ constexpr BytesView kPatternSpecials = "^$*+?.([%-";
 
 // Converts a 1-based position argument to an offset. Negative positions count from the end.
 std::size_t check_start(lua_State* lua, int argument, std::size_t size) {
-  const lua_Integer position = luaL_optinteger(lua, argument, 1);
+  const lua_Integer position = optional_integer(lua, argument, 1);
   if (position > 0) return static_cast<std::size_t>(position) - 1;
   const auto from_end = 0 - static_cast<std::size_t>(position);
   return position == 0 || from_end > size ? 0 : size - from_end;
@@ -37,8 +37,8 @@ int search(lua_State* lua) {
   const BytesView text = check_string(lua, 1);
   BytesView needle = check_string(lua, 2);
   std::size_t start = std::min(check_start(lua, 3, text.size()), text.size());
-  const bool is_plain =
-      lua_toboolean(lua, 4) != 0 || needle.find_first_of(kPatternSpecials) == BytesView::npos;
+  const bool is_plain = lua_toboolean(lua, 4) != 0 ||
+                        until_zero(needle).find_first_of(kPatternSpecials) == BytesView::npos;
   if (kFind && is_plain) return find_plain(lua, text, needle, start);
   const bool anchored = needle.starts_with('^');
   if (anchored) needle.remove_prefix(1);
@@ -136,8 +136,7 @@ int replace_matches(lua_State* lua) {
       lua,
       type == LUA_TNUMBER || type == LUA_TSTRING || type == LUA_TTABLE || type == LUA_TFUNCTION, 3,
       "string/function/table expected");
-  const lua_Integer max_replacements =
-      luaL_optinteger(lua, 4, static_cast<lua_Integer>(text.size() + 1));
+  const int max_replacements = luaL_opt(lua, check_int, 4, INT32_MAX);
   const bool anchored = needle.starts_with('^');
   if (anchored) needle.remove_prefix(1);
   Pattern pattern(lua, text, needle);
@@ -167,7 +166,7 @@ int replace_matches(lua_State* lua) {
 
 int repeat_string(lua_State* lua) {
   const BytesView text = check_string(lua, 1);
-  const auto count = std::clamp<lua_Integer>(luaL_checkinteger(lua, 2), 0, INT32_MAX);
+  const auto count = std::max(check_int(lua, 2), 0);
   const std::size_t size = text.size() * static_cast<std::size_t>(count);
   StringBuilder out(lua);
   out.reserve(size);

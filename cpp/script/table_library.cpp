@@ -25,7 +25,7 @@ int insert_in_table(lua_State* lua) {
   const std::int64_t length = length_of_writable(lua);
   const int count = lua_gettop(lua);
   if (count != 2 && count != 3) return luaL_error(lua, "wrong number of arguments to 'insert'");
-  const std::int64_t position = count == 3 ? luaL_checkint(lua, 2) : length + 1;
+  const std::int64_t position = count == 3 ? check_int(lua, 2) : length + 1;
   for (std::int64_t i = length; i >= position; --i) move_element(lua, i, i + 1);
   lua_rawseti(lua, 1, static_cast<int>(position));
   return 0;
@@ -33,7 +33,7 @@ int insert_in_table(lua_State* lua) {
 
 int remove_from_table(lua_State* lua) {
   const std::int64_t length = length_of_writable(lua);
-  const int position = luaL_optint(lua, 2, length);
+  const int position = luaL_opt(lua, check_int, 2, static_cast<int>(length));
   if (position < 1 || position > length) return 0;
   lua_rawgeti(lua, 1, position);
   for (std::int64_t i = position; i <= length; ++i) move_element(lua, i + 1, i);

@@ -2,10 +2,10 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <cmath>
 #include <cstdint>
 #include <cstdlib>
-#include <limits>
 #include <utility>
 #include <variant>
 #include <vector>
@@ -19,15 +19,6 @@ namespace {
 // Bounds the C stack. decode_reply() accepts this depth, also inside a transaction.
 constexpr int kMaxTableDepth = 1000;
 static_assert(kMaxTableDepth + 1 < kv::kMaxReplyDepth);
-
-// Matches the x86 conversion, including the cases that are undefined in C++.
-std::int64_t to_integer(double number) {
-  constexpr double kTwoPow63 = 9223372036854775808.0;  // 2^63
-  if (std::isnan(number) || number >= kTwoPow63 || number < -kTwoPow63) {
-    return std::numeric_limits<std::int64_t>::min();
-  }
-  return static_cast<std::int64_t>(number);
-}
 
 Reply value_to_reply(lua_State* lua, int index, int depth);
 
@@ -57,17 +48,34 @@ Bytes copy_string(lua_State* lua, int index) {
   return Bytes(text);
 }
 
+// Replaces the table on top of the stack by its text if it is a verbatim string, else pops it.
+bool unwrap_verbatim(lua_State* lua) {
+  const int table = lua_gettop(lua);
+  const bool is_valid = push_field(lua, table, "format", LUA_TSTRING) &&
+                        push_field(lua, table, "string", LUA_TSTRING);
+  if (is_valid) lua_replace(lua, table);
+  lua_settop(lua, is_valid ? table : table - 1);
+  return is_valid;
+}
+
 Reply table_to_reply(lua_State* lua, int index, int depth) {
   if (depth == kMaxTableDepth)
     return Reply::error("ERR reached lua stack limit", LimitKind::kLuaStack);
   reserve_stack(lua, 4, "a reply");
   Reply reply;
   if (push_field(lua, index, "err", LUA_TSTRING)) {
-    reply = Reply::error(copy_string(lua, -1), Sandbox::of(lua).limit_hit());
+    reply = Reply::error(Bytes(error_line(copy_string(lua, -1))), Sandbox::of(lua).limit_hit());
   } else if (push_field(lua, index, "ok", LUA_TSTRING)) {
-    reply = Reply::simple(copy_string(lua, -1));
+    reply = Reply::simple(Bytes(until_zero(copy_string(lua, -1))));
   } else if (push_field(lua, index, "double", LUA_TNUMBER)) {
-    reply = {lua_tonumber(lua, -1)};
+    const double number = lua_tonumber(lua, -1);
+    reply = {std::isnan(number) ? std::abs(number) : number};
+  } else if (push_field(lua, index, "big_number", LUA_TSTRING)) {
+    Bytes digits = copy_string(lua, -1);
+    std::ranges::replace_if(digits, [](char byte) { return byte == '\r' || byte == '\n'; }, ' ');
+    reply = {kv::BulkString{std::move(digits)}};
+  } else if (push_field(lua, index, "verbatim_string", LUA_TTABLE) && unwrap_verbatim(lua)) {
+    reply = {kv::BulkString{copy_string(lua, -1)}};
   } else if (push_field(lua, index, "map", LUA_TTABLE)) {
     reply = map_to_reply(lua, depth);
   } else if (push_field(lua, index, "set", LUA_TTABLE)) {
@@ -123,7 +131,11 @@ struct ReplyPusher {
     }
   }
   void operator()(const kv::SimpleString& simple) const { push_tagged(lua, "ok", simple.text); }
-  void operator()(const kv::ErrorReply& error) const { push_tagged(lua, "err", error.text); }
+  void operator()(const kv::ErrorReply& error) const {
+    push_tagged(lua, "err", error.text);
+    lua_pushboolean(lua, 1);
+    lua_setfield(lua, -2, "ignore_error_stats_update");  // Redis shows this internal field
+  }
   void operator()(std::int64_t number) const {
     lua_pushnumber(lua, static_cast<lua_Number>(number));
   }
@@ -148,7 +160,8 @@ struct ReplyPusher {
   void operator()(const kv::Array& array) const {
     if (resp3 && array.kind == kv::Array::Kind::kSet) return push_set(array);
     const bool in_pairs = resp3 && array.kind == kv::Array::Kind::kPairs;
-    lua_createtable(lua, static_cast<int>(array.items.size()), 0);
+    // The length of a table with nil items depends on how it grew, and Redis does not preallocate.
+    lua_createtable(lua, resp3 ? 0 : static_cast<int>(array.items.size()), 0);
     int position = 0;
     for (std::size_t i = 0; i < array.items.size(); ++i) {
       if (in_pairs && i % 2 == 0) lua_createtable(lua, 2, 0);
@@ -207,6 +220,17 @@ bool push_field(lua_State* lua, int index, const char* name, int type) {
   if (lua_type(lua, -1) == type) return true;
   lua_pop(lua, 1);
   return false;
+}
+
+BytesView error_line(BytesView text) {
+  text = until_zero(text);
+  return text.substr(0, text.find_last_not_of("\r\n") + 1);
+}
+
+void require(lua_State* lua, bool condition, BytesView error) {
+  if (condition) return;
+  push_tagged(lua, "err", error);
+  lua_error(lua);
 }
 
 void push_tagged(lua_State* lua, const char* field, BytesView text) {

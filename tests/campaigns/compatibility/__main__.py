@@ -21,6 +21,11 @@ from tests.campaigns.compatibility.migration import SOURCES, run_migration
 from tests.campaigns.compatibility.outcomes import PartResult
 from tests.campaigns.compatibility.page import SUMMARY_HEADINGS, Section, page, summary
 from tests.campaigns.compatibility.runner import run_client_suite, run_suite
+from tests.campaigns.compatibility.script_comparison import (
+    SCRIPT_PARTS,
+    SCRIPTS_TITLE,
+    script_checks,
+)
 from tests.campaigns.compatibility.sentinel_clients import SENTINEL_CLIENTS, run_sentinel_client
 from tests.campaigns.compatibility.size_cases import FAMILIES
 from tests.campaigns.compatibility.size_checks import size_checks
@@ -42,6 +47,7 @@ _MAX_MESSAGE_LENGTH = 500
 # The title and the parts of this project's own suites, which must pass completely.
 _OWN_SUITES = {
     "comparison": ("Random comparison with Redis 8 and Valkey 9", list(COMPARISONS)),
+    "scripts": (SCRIPTS_TITLE, SCRIPT_PARTS),
     "size": ("Commands at scale", list(FAMILIES)),
     "libraries": ("Job libraries at scale", list(LIBRARIES)),
     "haproxy": ("Applications behind HAProxy", list(APPLICATIONS)),
@@ -114,6 +120,7 @@ def _run_own_part(name: str, part: str, arguments: argparse.Namespace) -> PartRe
         return run_migration(part, program, arguments.scale, _log)
     checks: dict[str, CheckFactory] = {
         "comparison": partial(comparison_checks, COMPARISONS, _WORK_DIR),
+        "scripts": partial(script_checks, _WORK_DIR),
         "size": size_checks,
         "libraries": partial(library_checks, _WORK_DIR),
     }

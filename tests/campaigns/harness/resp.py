@@ -42,9 +42,7 @@ class Connection:
     def receive(self) -> Any:
         """Returns the next reply or push message. Raises `ClosedError` at the end of the stream."""
         while (reply := self._reader.gets()) is False:
-            if not (received := self._socket.recv(1 << 16)):
-                raise ClosedError("the server closed the connection")
-            self._reader.feed(received)
+            self._reader.feed(self._receive_bytes())
         return reply
 
     def call_raw(self, commands: Iterable[Command]) -> bytes:
@@ -52,7 +50,12 @@ class Connection:
         self.send(commands)
         received = b""
         while not received.endswith(b"+PONG\r\n"):
-            received += self._socket.recv(1 << 16)
+            received += self._receive_bytes()
+        return received
+
+    def _receive_bytes(self) -> bytes:
+        if not (received := self._socket.recv(1 << 16)):
+            raise ClosedError("the server closed the connection")
         return received
 
     def close(self) -> None:

@@ -2,6 +2,7 @@ kv_test(script
   SOURCES
     function_test.cpp
     language_test.cpp
+    library_results_test.cpp
     outcome_test.cpp
     sandbox_test.cpp
     script_test.cpp

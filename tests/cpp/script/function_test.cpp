@@ -30,6 +30,13 @@ TEST(Functions, CaseInsensitiveAndSurviveFlush) {
   EXPECT_TRUE(machine.hash_is_consistent());
 }
 
+// Version 0.6.0 stored such libraries, and a node runs a library's source again before a call.
+TEST(Functions, InvalidLogCallDoesNotFailTheLoad) {
+  Machine machine;
+  EXPECT_EQ(machine.run(load_command("lib", "f", "return 1", "redis.log('loading')")), "\"lib\"");
+  EXPECT_EQ(machine.run({"FCALL", "f", "0"}), "1");
+}
+
 TEST(Functions, LibraryStateIsPerUserAndInterpreter) {
   Machine machine;
   const Words load = load_command("lib", "f", "n = n + 1 kept = ('x'):rep(args[1] or 0) return n",

@@ -76,10 +76,10 @@ TEST_F(ScriptSandbox, LongLibraryCallsTimeOut) {
   expect_timeout("local s, t = ('z'):rep(1e7), {} for i = 1, 1e4 do t[i] = s end table.sort(t)");
   std::string sparse = "local t = {";  // #t will be 2^29
   for (int bit = 0; bit < 30; ++bit) sparse += fmt::format("[2^{}] = 1,", bit);
-  expect_timeout(sparse + "} table.sort(t, redis.log)");
-  expect_timeout(sparse + "} table.foreachi(t, redis.log)");
+  expect_timeout(sparse + "} table.sort(t, redis.debug)");
+  expect_timeout(sparse + "} table.foreachi(t, redis.debug)");
   expect_timeout(sparse + "} table.remove(t, 1)");
-  EXPECT_EQ(eval("return (''):rep(2^53)"), "\"\"");
+  EXPECT_EQ(eval("return (''):rep(2^31 - 1)"), "\"\"");
 }
 
 TEST_F(ScriptSandbox, LoopsOfSlowInstructionsTimeOut) {
@@ -109,7 +109,7 @@ TEST_F(ScriptSandbox, QuadraticCompilationTimesOut) {
 
 TEST_F(ScriptSandbox, CopiesOfOneValueCountAsMemory) {
   for (const char* const use :
-       {"t", "s:rep(2^40)", "table.concat(t)", "cjson.encode(t)", "cmsgpack.pack(t)",
+       {"t", "s:rep(2^30)", "table.concat(t)", "cjson.encode(t)", "cmsgpack.pack(t)",
         "struct.pack(('s'):rep(#t), unpack(t))", "s:gsub('.', s)",
         "('%s'):rep(#t):format(unpack(t))", "redis.pcall('del', unpack(t))"}) {
     expect_out_of_memory(fmt::format(
