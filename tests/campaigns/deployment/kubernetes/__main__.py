@@ -16,6 +16,8 @@ from tests.campaigns.deployment.kubernetes.cluster import (
 from tests.campaigns.deployment.kubernetes.release import Release, eventually
 from tests.campaigns.deployment.kubernetes.steps import STEPS
 from tests.campaigns.deployment.old_artifacts import OLD_IMAGE, old_image
+from tests.campaigns.deployment.redis_image.project import EXAMPLE
+from tests.campaigns.deployment.redis_image.starts import REDIS_DOCKERFILE, REDIS_IMAGE
 from tests.campaigns.deployment.s3 import PORT, SEAWEEDFS
 from tests.campaigns.harness.failures import FAILURES
 from tests.campaigns.harness.packages import (
@@ -31,7 +33,7 @@ CONDA_PACKAGES = (
 )
 DEBIAN_PACKAGES = ("containerd", "containernetworking-plugins", "redis-server", "redis-tools")
 PAUSE_IMAGE = "localhost/pause:latest"
-# No volume is used twice, and the steps make about 36 claims.
+# No volume is used twice, and the steps make about 38 claims.
 VOLUMES_PER_HOST = 20
 
 
@@ -51,6 +53,16 @@ def fetch_programs(cache: Path) -> Path:
         docker("import", "--change", command, base_archive(cache), PAUSE_IMAGE)
         docker("save", "--output", programs / "pause.tar", PAUSE_IMAGE)
     return programs
+
+
+def redis_image(cache: Path) -> Path:
+    """Returns an archive of REDIS_IMAGE, which is built on first use."""
+    archive = cache / "redis.tar"
+    if not archive.exists():
+        with private_docker(cache / "redis_image", cache) as docker:
+            docker.build(REDIS_IMAGE, EXAMPLE, "--file=-", stdin=REDIS_DOCKERFILE)
+            docker("save", "--output", archive, REDIS_IMAGE)
+    return archive
 
 
 def start_bucket(kube: Kubernetes, weed: Path) -> None:
@@ -90,7 +102,7 @@ def main() -> None:
     cache = options.directory.resolve()
     programs = fetch_programs(cache)
     weed = fetch_conda_program(cache, SEAWEEDFS, "weed")
-    old_archive = old_image(cache)
+    old_archive, redis_archive = old_image(cache), redis_image(cache)
     with (
         tempfile.TemporaryDirectory(dir=cache) as directory,
         private_kubernetes(Path(directory), programs) as kube,
@@ -99,6 +111,7 @@ def main() -> None:
         kube.load_image(image, IMAGE)
         kube.load_image(remote_image, f"{IMAGE}-remote")
         kube.load_image(old_archive, OLD_IMAGE)
+        kube.load_image(redis_archive, REDIS_IMAGE)
         for host in HOSTS:
             kube.add_volumes(host, VOLUMES_PER_HOST)
         kube.add_shared_claim("celery", install_python(cache / "celery", "celery[redis]>=5.7"))

@@ -107,7 +107,7 @@ class Kubernetes(Machine):
 
 
 def _resource(kind: str, name: str, spec: dict[str, Any], **metadata: Any) -> dict[str, Any]:
-    version = "apps/v1" if kind == "DaemonSet" else "v1"
+    version = "apps/v1" if kind in ("DaemonSet", "Deployment") else "v1"
     return {
         "apiVersion": version,
         "kind": kind,

@@ -5,7 +5,7 @@ from datetime import UTC, datetime
 import pytest
 
 from tests.campaigns.deployment.artifacts import IMAGE
-from tests.campaigns.deployment.kubernetes import application, hosts, proxy, rendering
+from tests.campaigns.deployment.kubernetes import application, hosts, proxy, rendering, swap
 from tests.campaigns.deployment.kubernetes.cluster import CLAIM, CONTROL_ADDRESS
 from tests.campaigns.deployment.kubernetes.load import under_load
 from tests.campaigns.deployment.kubernetes.release import (
@@ -356,6 +356,7 @@ STEPS = (
     install,
     restrict_api_access,
     application.serve_application,
+    swap.swap_deployment,
     upgrade_from_old_chart,
     upgrade_grown_release,
     import_from_redis,

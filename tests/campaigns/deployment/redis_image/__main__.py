@@ -13,6 +13,7 @@ from tests.campaigns.deployment.redis_image.mistakes import MISTAKES
 from tests.campaigns.deployment.redis_image.procedures import PROCEDURES
 from tests.campaigns.deployment.redis_image.project import EXAMPLE, Project
 from tests.campaigns.deployment.redis_image.starts import (
+    REDIS_DOCKERFILE,
     REDIS_IMAGE,
     check_starts,
     report_footprint,
@@ -20,17 +21,6 @@ from tests.campaigns.deployment.redis_image.starts import (
 from tests.campaigns.deployment.redis_image.upgrades import UPGRADES
 from tests.campaigns.deployment.terminal import Terminal, install_compose
 from tests.campaigns.harness.packages import NPM_INSTALL, tool
-
-# Like the official image, this one runs Redis as user 999 and creates files with mode 0600.
-REDIS_DOCKERFILE = """
-ARG BASE_IMAGE
-FROM ${BASE_IMAGE}
-RUN apt-get update && apt-get install -y --no-install-recommends redis-server \\
- && install -m 644 /etc/redis/redis.conf /tmp && install -d -o 999 -g 999 /data
-USER 999:999
-WORKDIR /data
-ENTRYPOINT ["sh", "-c", "umask 077 && exec \\"$@\\"", "-"]
-"""
 
 
 def starts(app: Project) -> None:

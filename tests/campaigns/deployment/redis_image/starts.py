@@ -8,6 +8,16 @@ from tests.campaigns.deployment.artifacts import IMAGE
 from tests.campaigns.deployment.terminal import Terminal
 
 REDIS_IMAGE = "localhost/redis:debian"
+# Like the official image, this one runs Redis as user 999 and creates files with mode 0600.
+REDIS_DOCKERFILE = """
+ARG BASE_IMAGE
+FROM ${BASE_IMAGE}
+RUN apt-get update && apt-get install -y --no-install-recommends redis-server \\
+ && install -m 644 /etc/redis/redis.conf /tmp && install -d -o 999 -g 999 /data
+USER 999:999
+WORKDIR /data
+ENTRYPOINT ["sh", "-c", "umask 077 && exec \\"$@\\"", "-"]
+"""
 PID = "$(docker inspect --format '{{.State.Pid}}' node)"
 PASSWORD = "--env REDISCLI_AUTH=x"
 CONFIG = "--volume $PWD/redis.conf:/etc/redis.conf:ro"
