@@ -6,11 +6,12 @@ import os
 import re
 import tempfile
 from collections.abc import Callable, Iterable, Iterator
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Protocol, TypeVar
 
+from bench.volumes import new_cloud_volume
 from tests.campaigns.harness import HarnessError
 
 Log = Callable[[str], None]
@@ -34,6 +35,7 @@ class Options:
         quick: whether to shrink the benchmarks to a check that they work.
         pattern: a regular expression that selects workloads and pipeline shapes by title.
         loopback: whether to omit the cluster that has a delay between its nodes.
+        cloud_disks: whether each node gets its own modelled disk.
     """
 
     scratch: Path
@@ -42,12 +44,18 @@ class Options:
     quick: bool = False
     pattern: str = ""
     loopback: bool = False
+    cloud_disks: bool = False
 
     @contextmanager
-    def directory(self) -> Iterator[Path]:
-        """Provides an empty directory for the data of one system."""
+    def directory(self, *nodes: str) -> Iterator[Path]:
+        """Provides a directory for the data of one system, with an empty one for each node."""
         os.sync()  # Dirty pages of the previous run would slow down this one.
-        with tempfile.TemporaryDirectory(dir=self.scratch) as directory:
+        with tempfile.TemporaryDirectory(dir=self.scratch) as directory, ExitStack() as stack:
+            for node in nodes:
+                if self.cloud_disks:
+                    stack.enter_context(new_cloud_volume(Path(directory, node)))
+                else:
+                    Path(directory, node).mkdir()
             yield Path(directory)
 
     def select(self, items: Iterable[T]) -> list[T]:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import tempfile
 import urllib.request
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, closing, contextmanager
@@ -82,12 +81,17 @@ def warm_cluster(
     *,
     election_timeout_ms: tuple[int, int] = ELECTION_TIMEOUT_MS,
     faults: bool = False,
+    size: int = 3,
 ) -> Iterator[LocalCluster]:
-    """Runs three nodes that have spare WAL segments, like a cluster that is in use."""
+    """Runs nodes that have spare WAL segments, like a cluster that is in use."""
     with (
-        options.directory() as data,
+        options.directory(*(f"node-{node + 1}" for node in range(size))) as data,
         LocalCluster(
-            directory=data, options=flags, election_timeout_ms=election_timeout_ms, faults=faults
+            size,
+            directory=data,
+            options=flags,
+            election_timeout_ms=election_timeout_ms,
+            faults=faults,
         ) as cluster,
     ):
         port = cluster.port(cluster.wait_for_leader())
@@ -108,8 +112,11 @@ def kvcluster(
     options: Options,
     flags: Mapping[str, int] | None = None,
     election_timeout_ms: tuple[int, int] = ELECTION_TIMEOUT_MS,
+    size: int = 3,
 ) -> Iterator[Servers]:
-    with warm_cluster(options, flags, election_timeout_ms=election_timeout_ms) as cluster:
+    with warm_cluster(
+        options, flags, election_timeout_ms=election_timeout_ms, size=size
+    ) as cluster:
 
         def nodes() -> list[Node]:
             leader = cluster.wait_for_leader(timeout=60)
@@ -137,10 +144,11 @@ def redis(
     flags = ["--appendonly", "yes", "--appendfsync", "always", "--repl-diskless-sync-delay", "0"]
     if not rewrite_aof:  # A rewrite would distort a run of a few seconds.
         flags += ["--auto-aof-rewrite-percentage", "0"]
-    with options.directory() as data, ExitStack() as stack:
+    names = [f"redis-{number}" for number in range(1 + replicas)]
+    with options.directory(*names) as data, ExitStack() as stack:
 
         def start(*role: str) -> RedisServer:
-            directory = tempfile.mkdtemp(dir=data)
+            directory = str(data / names.pop())
             return stack.enter_context(redis_server(program, ["--dir", directory, *flags, *role]))
 
         primary = start()

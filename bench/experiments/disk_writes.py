@@ -5,8 +5,8 @@ from __future__ import annotations
 import os
 import random
 import time
-from collections.abc import Iterable, Iterator
-from contextlib import ExitStack, contextmanager
+from collections.abc import Iterable
+from contextlib import ExitStack
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -17,6 +17,7 @@ from bench.options import Options
 from bench.page import Section
 from bench.systems import ELECTION_TIMEOUT_MS, KVCLUSTER, REDIS
 from bench.tables import TableData
+from bench.volumes import new_volume
 from kvcluster import LocalCluster
 from tests.campaigns.harness import HarnessError
 from tests.campaigns.harness.commands import run as run_command
@@ -32,7 +33,6 @@ _SETTLE_SECONDS = 10  # After a load, a node prepares spare segments and may wri
 _SESSIONS, _SESSION_BYTES = 20_000, 1000
 _TICKS_PER_SECOND = 4
 _SECTOR_BYTES = 512
-_AS_ROOT = () if os.geteuid() == 0 else ("sudo",)
 
 
 @dataclass(frozen=True, slots=True)
@@ -79,20 +79,6 @@ def _sessions(numbers: Iterable[int]) -> list[Command]:
     return [("SET", f"session:{number}", value, "EX", _DAY_SECONDS) for number in numbers]
 
 
-@contextmanager
-def _volume(directory: Path) -> Iterator[Path]:
-    """Mounts a new file system, so that its device counts the journal and no other writer."""
-    directory.mkdir(parents=True)
-    image = directory.with_suffix(".img")
-    features = f"lazy_itable_init=0,lazy_journal_init=0,root_owner={os.getuid()}:{os.getgid()}"
-    run_command("/sbin/mkfs.ext4", "-q", "-b", 4096, "-N", 2048, "-E", features, image, "2G")
-    run_command(*_AS_ROOT, "mount", "-o", "loop", image, directory)
-    try:
-        yield directory
-    finally:
-        run_command(*_AS_ROOT, "umount", "--lazy", directory)
-
-
 def _bytes_written(volume: Path) -> int:
     run_command("sync", "--file-system", volume)
     device = volume.stat().st_dev
@@ -104,7 +90,10 @@ def _start(stack: ExitStack, options: Options, load: _Load, nodes: int) -> _Serv
     """Starts a cluster, or Redis if `nodes` is 0."""
     data = stack.enter_context(options.directory())
     if nodes == 0:
-        program, volumes = systems.current_redis(), [stack.enter_context(_volume(data / "redis"))]
+        program, volumes = (
+            systems.current_redis(),
+            [stack.enter_context(new_volume(data / "redis"))],
+        )
         flags = ["--dir", str(volumes[0]), "--appendonly", "yes"]
         ports = [stack.enter_context(redis_server(program, flags)).port]
         name = f"{REDIS} {redis_version(program)}"
@@ -113,7 +102,7 @@ def _start(stack: ExitStack, options: Options, load: _Load, nodes: int) -> _Serv
             nodes, directory=data, faults=False, election_timeout_ms=ELECTION_TIMEOUT_MS
         )
         for node in cluster.ids:
-            stack.enter_context(_volume(data / f"node-{node}"))
+            stack.enter_context(new_volume(data / f"node-{node}"))
         leader = stack.enter_context(cluster).wait_for_leader()
         ids = sorted(cluster.ids, key=lambda node: node != leader)
         ports, volumes = list(map(cluster.port, ids)), list(map(cluster.data_dir, ids))

@@ -6,10 +6,11 @@ import math
 import random
 import time
 from collections.abc import Sequence
+from dataclasses import replace
 
 import redis
 
-from bench import systems
+from bench import systems, volumes
 from bench.load import Load, drive, gets, saturate, sets
 from bench.options import Options
 from bench.page import Section
@@ -18,15 +19,14 @@ from bench.tables import TableData
 from tests.campaigns.harness.servers import redis_version
 
 TITLE = "Latency at a fixed rate"
-RATE = 4000  # Low enough for the replicated Redis on two cores.
+RATE = 2000
 
 _CLIENTS = 50
-# The writes log 8 MB a second. By default, a node starts a checkpoint after 341 MiB, and Redis
-# starts a rewrite after the size of its data. Each therefore does so at least three times.
-_KEYS, _VALUE_BYTES, _SECONDS = 50_000, 4000, 140
+# With this memory, the writes modify enough pages for a checkpoint every 25 s.
+_KEYS, _VALUE_BYTES, _SECONDS, _MEMORY_MIB = 200_000, 500, 90, 512
 _QUICK_KEYS, _QUICK_SECONDS = 1000, 1
 _FILL_DEPTH = 500
-_WARMUP_DIVISOR = 14  # Allows 10 s for a checkpoint or rewrite that loading the keys has started.
+_WARMUP_DIVISOR = 9  # Allows 10 s for a rewrite that loading the keys has started.
 
 
 def percentiles_ms(seconds: Sequence[float], *shares: float) -> str:
@@ -50,11 +50,15 @@ def _loads(keys: range, seconds: float, *, wait: bool) -> list[Load]:
     ]
 
 
-def _measure(name: str, leader: Node, keys: range, seconds: int) -> tuple[str, ...]:
-    wait = name == REPLICATED_REDIS
+def _measure(name: str, nodes: list[Node], keys: range, seconds: int) -> tuple[str, ...]:
+    leader, wait = nodes[0], name == REPLICATED_REDIS
     counter = "checkpoints" if name == KVCLUSTER else "aof_rewrites"
     warmup, loads = (_loads(keys, span, wait=wait) for span in (seconds / _WARMUP_DIVISOR, seconds))
     saturate(leader.port, sets(keys, _VALUE_BYTES, depth=_FILL_DEPTH, wait=wait), clients=1)
+    if name == KVCLUSTER:  # From the same index on, all members write their checkpoints together.
+        for node in nodes:
+            with redis.Redis("127.0.0.1", node.port, socket_timeout=None) as client:
+                client.save()
     drive(leader.port, *warmup)
     before, cpu_before = _persistence(leader, counter), time.thread_time()
     latencies = drive(leader.port, *loads)
@@ -71,14 +75,17 @@ def run(options: Options) -> Section:
     keys, seconds = (_QUICK_KEYS, _QUICK_SECONDS) if options.quick else (_KEYS, _SECONDS)
     program = systems.current_redis()
     rows: list[tuple[str, ...]] = []
+    options, flags = replace(options, cloud_disks=True), {"memory-bytes": _MEMORY_MIB << 20}
     for name, system in (
-        (KVCLUSTER, systems.kvcluster(options)),
+        (KVCLUSTER, systems.kvcluster(options, flags)),
         (REPLICATED_REDIS, systems.redis(options, program, replicas=2, rewrite_aof=True)),
+        (KVCLUSTER, systems.kvcluster(options, flags, size=1)),
         (REDIS, systems.redis(options, program, rewrite_aof=True)),
     ):
         with system as servers, servers.stable_nodes() as nodes:
-            label = name if name == KVCLUSTER else f"{name} {redis_version(program)}"
-            rows.append((label, *_measure(name, nodes[0], range(keys), seconds)))
+            size = "one node" if len(nodes) == 1 else "three nodes"
+            label = f"{name}, {size}" if name == KVCLUSTER else f"{name} {redis_version(program)}"
+            rows.append((label, *_measure(name, nodes, range(keys), seconds)))
         options.log("; ".join(rows[-1]))
     header = (
         "system",
@@ -92,11 +99,17 @@ def run(options: Options) -> Section:
         f"Each row is one run of {seconds} s at {RATE:,} requests a second, half `GET` and half "
         f"`SET`. They pick among {keys:,} keys with values of {_VALUE_BYTES:,} random bytes. Each "
         f"command has {_CLIENTS} connections to the leader or primary, without pipelining.",
+        "Each node has its own ext4 on a model of an ordinary cloud disk (`bench/cloud_disk.cpp`), "
+        f"with a latency of {volumes.CLOUD_LATENCY_MS} ms and limits of "
+        f"{volumes.CLOUD_REQUESTS_PER_SECOND:,} requests and {volumes.CLOUD_MB_PER_SECOND} MB a "
+        "second. The models run on the same cores as the servers.",
         "Requests are due at random times that are chosen in advance (`bench/load.py`). A latency "
         "runs from that time to the reply, so a pause counts for every request that was due during "
         "it. Delays of the generator, which competes with the servers for the cores, count too.",
-        "A run follows a warmup. Checkpoints and rewrites of the append-only file follow each "
-        "system's default settings, and the table counts those of the leader or primary. On "
+        f"A run follows a warmup. kvcluster has only {_MEMORY_MIB} MiB of memory, so that it needs "
+        "several checkpoints, and its members write them at the same time. Redis has `appendfsync "
+        "always`, and rewrites its append-only file with the default settings. The table counts "
+        "the checkpoints or rewrites of the leader or primary. On "
         "the [replicated Redis](#replicated-redis), each `SET` includes `WAIT 1 0`. Only kvcluster "
         "confirms its reads with a majority.",
     ]
