@@ -8,6 +8,7 @@
 // File must be used by one thread at a time.
 #pragma once
 
+#include <atomic>
 #include <cstdint>
 #include <functional>
 #include <memory>
@@ -21,6 +22,11 @@
 namespace kvcluster::storage {
 
 class Tree;
+
+// A sync of the WAL queues behind all earlier requests to its device. Background writes are
+// therefore "paced": they wait for one slice before they start the next. An ordinary cloud disk
+// writes a slice in about 2 ms.
+inline constexpr std::uint64_t kWritebackBytes = 128U << 10U;
 
 // An open file. Error messages include the file name.
 //
@@ -39,6 +45,11 @@ class File {
   virtual void disable_read_ahead() {}
   // Writes all of `bytes`, extending the file if necessary.
   [[nodiscard]] virtual Status write_at(std::uint64_t offset, BytesView bytes) = 0;
+  // Like write_at(), for a large file that is written in order. Passes the data to the device in
+  // slices of kWritebackBytes. Makes nothing durable.
+  [[nodiscard]] virtual Status write_paced(std::uint64_t offset, BytesView bytes) {
+    return write_at(offset, bytes);
+  }
   // Makes the written data and the file size durable, like fdatasync().
   [[nodiscard]] virtual Status sync_data() = 0;
   [[nodiscard]] virtual Result<std::uint64_t> size() const = 0;
@@ -95,6 +106,8 @@ class Disk {
   [[nodiscard]] virtual std::uint64_t read_requests() const { return 0; }
 
   CheckObserver on_check_progress;  // of open_tree(); may be null
+  // Whether checkpoints and compactions are paced. Any thread may change it at any time.
+  std::atomic<bool> paces_checkpoints = false;
 
  protected:
   Disk() = default;

@@ -34,6 +34,14 @@ Error system_error(const std::string& what, int error_number) {
   }
 }
 
+int start_writeback(int descriptor, std::uint64_t end) {
+  constexpr unsigned int kFlags = SYNC_FILE_RANGE_WAIT_BEFORE | SYNC_FILE_RANGE_WRITE;
+  if (::sync_file_range(descriptor, 0, static_cast<off_t>(end), kFlags) == 0) return 0;
+  // Some sandboxes lack the call. A write error must count, because the kernel reports it only
+  // once.
+  return errno == ENOSYS || errno == EPERM ? 0 : errno;
+}
+
 namespace {
 
 // Owns a file descriptor and closes it on destruction.
@@ -83,6 +91,18 @@ class PosixFile final : public File {
       if (count < 0) return std::unexpected(system_error("cannot write " + path_, errno));
       bytes.remove_prefix(static_cast<std::size_t>(count));
       offset += static_cast<std::uint64_t>(count);
+    }
+    return {};
+  }
+
+  Status write_paced(std::uint64_t offset, BytesView bytes) override {
+    while (!bytes.empty()) {
+      const BytesView slice = bytes.substr(0, kWritebackBytes - offset % kWritebackBytes);
+      KV_TRY(write_at(offset, slice));
+      bytes.remove_prefix(slice.size());
+      offset += slice.size();
+      const int error = offset % kWritebackBytes == 0 ? start_writeback(descriptor_.get()) : 0;
+      if (error != 0) return std::unexpected(system_error("cannot write " + path_, error));
     }
     return {};
   }

@@ -46,11 +46,12 @@ bool CheckpointPolicy::due(const Load& load, const raft::Configuration& configur
          reaches(load, options_.trigger, 100 + delay_percent(configuration));
 }
 
-bool CheckpointPolicy::must_wait(Load load, const Thresholds& thresholds) const {
+bool CheckpointPolicy::must_wait(Load load, const Thresholds& thresholds,
+                                 std::uint64_t percent) const {
   load.logged_bytes += frozen_log_bytes_;
   load.memtable_bytes += frozen_memtable_bytes_;
   return load.applied > in_progress_.value_or(newest_) &&
-         (load.at_disk_limit || reaches(load, thresholds, 100));
+         (load.at_disk_limit || reaches(load, thresholds, percent));
 }
 
 bool CheckpointPolicy::throttles(const Load& load) const {

@@ -50,6 +50,10 @@ class CheckpointPolicy {
   // Returns true if new writes must wait, which implies that a checkpoint is due or in progress. At
   // least one entry is admitted per checkpoint, so that an entry above the thresholds can proceed.
   [[nodiscard]] bool throttles(const Load& load) const;
+  // Returns true from halfway between the trigger and throttles(), with the default thresholds.
+  [[nodiscard]] bool will_throttle_soon(const Load& load) const {
+    return load.near_disk_limit || must_wait(load, options_.throttle, 75);
+  }
   // Returns true if apply must wait, which implies throttles().
   [[nodiscard]] bool at_limit(const Load& load) const;
   // Returns the bytes logged since the last checkpoint started.
@@ -71,7 +75,8 @@ class CheckpointPolicy {
  private:
   [[nodiscard]] bool reaches(const Load& load, const Thresholds& thresholds,
                              std::uint64_t percent) const;
-  [[nodiscard]] bool must_wait(Load load, const Thresholds& thresholds) const;
+  [[nodiscard]] bool must_wait(Load load, const Thresholds& thresholds,
+                               std::uint64_t percent = 100) const;
   // Returns how much to delay the next checkpoint, as a percentage of the normal interval.
   [[nodiscard]] std::uint64_t delay_percent(const raft::Configuration& configuration) const;
 

@@ -51,6 +51,9 @@ Status CheckpointScheduler::begin_if_due() {
   KV_TRY(checkpointing_.submit_if_log_durable());
   const CheckpointPolicy::Load load = checkpointing_.load();
   checkpointing_.count_write_stall(load);
+  // A write stall is worse than slow syncs, and a node that receives a snapshot syncs no log.
+  node_.store.checkpoints().disk().paces_checkpoints =
+      !policy().will_throttle_soon(load) && !node_.replica.core().is_receiving_snapshot();
   const bool needed_for_quota = node_.quota.needs_checkpoint(policy().logged_since(load));
   const auto needed_for_backup = backups_.process(node_progress());
   if (!needed_for_backup) return std::unexpected(needed_for_backup.error());

@@ -9,6 +9,7 @@
 #include <array>
 #include <fstream>
 #include <system_error>
+#include <utility>
 
 #include "storage/posix_disk.hpp"
 
@@ -18,8 +19,6 @@ namespace {
 namespace fs = std::filesystem;
 
 constexpr const char* kDumpList = "dumps";
-// One large sync at the end would delay the syncs of the WAL. Redis uses the same step.
-constexpr std::uint64_t kDumpSyncBytes = 4U << 20U;
 
 // The node removes this file without a check. Backup jobs often use the plain suffix ".tmp".
 fs::path temporary_path(const DumpFile& dump) { return dump.path.string() + ".kvcluster.tmp"; }
@@ -79,8 +78,8 @@ void DumpFile::remove_temporary() const {
   fs::remove(temporary_path(*this), ignored);
 }
 
-Status DumpFile::create_link() const {
-  if (link.empty()) return {};
+Result<bool> DumpFile::has_foreign_manifest() const {
+  if (link.empty()) return false;
   const auto directory = open_parent(link);
   if (!directory) return std::unexpected(directory.error());
   const auto names = (*directory)->list("");
@@ -91,7 +90,16 @@ Status DumpFile::create_link() const {
     return name.ends_with(".manifest") &&
            storage::read_file(**directory, name, manifest.size() + 1) == manifest;
   };
-  if (std::ranges::none_of(*names, is_manifest))
+  return std::ranges::none_of(*names, is_manifest);
+}
+
+Status DumpFile::create_link() const {
+  if (link.empty()) return {};
+  const auto directory = open_parent(link);
+  if (!directory) return std::unexpected(directory.error());
+  const auto is_replaced = has_foreign_manifest();
+  KV_TRY(is_replaced);
+  if (*is_replaced)
     return fail(ErrorCode::kIo, "another program changed the manifest in " + (*directory)->path());
   std::error_code error;
   fs::create_hard_link(path, link, error);
@@ -135,11 +143,7 @@ Status DumpWriter::append(BytesView chunk) {
       std::uint64_t{disk.f_bavail} * disk.f_frsize < min_free_bytes_ + chunk.size()) {
     return fail(ErrorCode::kDiskFull, "the dump would take disk space that the node needs");
   }
-  KV_TRY(file_->write_at(size_, chunk));
-  size_ += chunk.size();
-  if (size_ - synced_size_ < kDumpSyncBytes) return {};
-  synced_size_ = size_;
-  return file_->sync_data();
+  return file_->write_paced(std::exchange(size_, size_ + chunk.size()), chunk);
 }
 
 Result<std::string> DumpWriter::commit() {

@@ -30,6 +30,8 @@ struct DumpFile {
   [[nodiscard]] std::string size_and_checksum() const;
   // Removes an unfinished dump. A failure is left for the next dump to report.
   void remove_temporary() const;
+  // Returns true if Redis has replaced the manifest beside `link`. Errors: kIo, kNotFound.
+  [[nodiscard]] Result<bool> has_foreign_manifest() const;
   // These two are durable, and do nothing if `link` is empty.
   [[nodiscard]] Status create_link() const;
   [[nodiscard]] Status remove_link() const;
@@ -63,7 +65,6 @@ class DumpWriter {
   std::unique_ptr<storage::Disk> directory_;
   std::unique_ptr<storage::File> file_;
   std::uint64_t size_ = 0;
-  std::uint64_t synced_size_ = 0;
 };
 
 }  // namespace kvcluster::server

@@ -1,13 +1,14 @@
 #include "storage/checkpoint/lmdb_spill.hpp"
 
-#include <fcntl.h>
 #include <lmdb.h>
 
+#include <algorithm>
 #include <array>
-#include <cerrno>
 #include <cstddef>
 #include <cstdlib>
 #include <cstring>
+
+#include "storage/disk.hpp"
 
 namespace kvcluster::storage {
 
@@ -33,14 +34,20 @@ int spill_dirty_pages(MDB_txn* transaction) {
   return rc == 0 || rc == MDB_KEYEXIST ? ::mdb_drop(transaction, database, /*del=*/1) : rc;
 }
 
-int start_writeback(MDB_txn* transaction) {
-  int file = -1;
-  if (const int rc = ::mdb_env_get_fd(::mdb_txn_env(transaction), &file); rc != 0) return rc;
-  if (::sync_file_range(file, 0, 0, SYNC_FILE_RANGE_WAIT_BEFORE | SYNC_FILE_RANGE_WRITE) == 0)
-    return 0;
-  // Some sandboxes lack the call. A write error must count, because the kernel reports it only
-  // once.
-  return errno == ENOSYS || errno == EPERM ? 0 : errno;
+std::vector<std::uint64_t> WritebackPortion::slice_ends(
+    absl::FunctionRef<BytesView(const Sample&)> find, BytesView file) const {
+  std::vector<std::uint64_t> ends;
+  for (const Sample& sample : samples_) {
+    const BytesView record = find(sample);
+    const std::uint64_t start =
+        std::bit_cast<std::uintptr_t>(record.data()) - std::bit_cast<std::uintptr_t>(file.data());
+    if (start >= file.size()) continue;  // its page was not spilled
+    for (auto at = start / kWritebackBytes; at <= (start + record.size()) / kWritebackBytes; ++at)
+      ends.push_back((at + 1) * kWritebackBytes);
+  }
+  std::ranges::sort(ends);
+  ends.erase(std::ranges::unique(ends).begin(), ends.end());
+  return ends;
 }
 
 // The API does not expose the list, so this function relies on the layout of that one release. The

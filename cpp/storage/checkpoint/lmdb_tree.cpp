@@ -99,8 +99,12 @@ BytesView key_after_move(MDB_cursor* cursor, MDB_cursor_op operation, BytesView 
 class LmdbWriter final : public TreeWriter {
  public:
   LmdbWriter(MDB_txn* transaction, const Databases& databases, const MappedFile& file,
-             std::string path)
-      : transaction_(transaction), databases_(databases), file_(file), path_(std::move(path)) {}
+             const Disk& disk, std::string path)
+      : transaction_(transaction),
+        databases_(databases),
+        file_(file),
+        disk_(disk),
+        path_(std::move(path)) {}
   ~LmdbWriter() override {
     if (transaction_ == nullptr) return;
     ::mdb_txn_abort(transaction_);
@@ -131,7 +135,7 @@ class LmdbWriter final : public TreeWriter {
 
   void limit_memory(std::uint64_t bytes) override { max_dirty_bytes_ = bytes; }
   Status put(std::uint8_t space, BytesView key, BytesView value, bool append) override {
-    KV_TRY(spill_if_needed(value.size()));
+    KV_TRY(spill_if_needed(space, key, value.size()));
     MDB_cursor* const cursor = cursors_[database_index(space)];
     // LMDB searches again from the cursor's new page, and a corrupt key there can mislead it. An
     // overwrite is therefore rehearsed, and an insertion must end up before its successor.
@@ -161,7 +165,7 @@ class LmdbWriter final : public TreeWriter {
     return check(MDB_CORRUPTED);
   }
   Status erase(std::uint8_t space, BytesView key) override {
-    KV_TRY(spill_if_needed(0));
+    KV_TRY(spill_if_needed(space, key, 0));
     const auto search = subtract_old_record(space, key);
     KV_TRY(search);
     if (!search->is_match) return {};
@@ -181,6 +185,7 @@ class LmdbWriter final : public TreeWriter {
     Encoder(sum).u64(checksum_sum_);
     Encoder(sum).u64(flushable_sum_);
     KV_TRY(put(kMetaSpace, kChecksumSumKey, sum, /*append=*/false));
+    if (disk_.paces_checkpoints && portion_.has_samples()) KV_TRY(spill());
     return check(run_write([&] {
       MDB_txn* const transaction = std::exchange(transaction_, nullptr);
       const int rc = ::mdb_txn_commit(transaction);
@@ -203,24 +208,35 @@ class LmdbWriter final : public TreeWriter {
                   fmt::format("cannot write the checkpoint {}: corrupt record or page", path_));
     }
     if (const auto& nearest = search.before ? search.before : search.at_or_after)
-      portion_.add_change_near(nearest->key.data(), page_bytes_);
+      portion_.add_page_of(nearest->key.data(), page_bytes_);
     if (search.is_match && search.at_or_after)
       add_to_sums(space, -std::uint64_t{stored_checksum(search.at_or_after->stored)});
     return search;
   }
   // Must precede each change. Keys arrive in order, so a spilled page is rarely modified again, and
   // an estimate that is too high costs little.
-  [[nodiscard]] Status spill_if_needed(std::size_t value_bytes) {
+  [[nodiscard]] Status spill_if_needed(std::uint8_t space, BytesView key, std::size_t value_bytes) {
     // A leaf, the sibling of a split or merge, and their parents. Changes share the higher levels.
     constexpr std::uint64_t kPagesPerChange = 4;
     const std::uint64_t bytes = value_bytes + kPagesPerChange * page_bytes_;
+    if (dirty_bytes_ + bytes > max_dirty_bytes_ || portion_.is_full()) KV_TRY(spill());
     dirty_bytes_ += bytes;
-    portion_.add_bytes(value_bytes);
-    if (dirty_bytes_ <= max_dirty_bytes_ && !portion_.is_full()) return {};
-    dirty_bytes_ = bytes;
-    portion_ = {};
+    portion_.add_change(space, key, value_bytes);
+    return {};
+  }
+  [[nodiscard]] Status spill() {
     KV_TRY(check(run_write([&] { return spill_dirty_pages(transaction_); })));
-    return check(start_writeback(transaction_));
+    const auto find = [&](const WritebackPortion::Sample& sample) {
+      const TreeSearch search = search_tree(cursors_[database_index(sample.space)], sample.key);
+      return search.at_or_after.value_or(TreeRecord{}).stored;
+    };
+    if (disk_.paces_checkpoints) {
+      for (const std::uint64_t end : portion_.slice_ends(find, file_.contents()))
+        if (disk_.paces_checkpoints) KV_TRY(check(start_writeback(file_.descriptor(), end)));
+    }
+    dirty_bytes_ = 0;
+    portion_ = {};
+    return check(start_writeback(file_.descriptor()));
   }
   void add_to_sums(std::uint8_t space, std::uint64_t checksum) {
     checksum_sum_ += checksum;
@@ -233,6 +249,7 @@ class LmdbWriter final : public TreeWriter {
   MDB_txn* transaction_;
   Databases databases_;
   const MappedFile& file_;
+  const Disk& disk_;
   std::string path_;
   // Keys arrive in order, so a cursor is often on the right page already. LMDB closes the cursors
   // with the transaction.
@@ -249,7 +266,8 @@ class LmdbWriter final : public TreeWriter {
 class LmdbTree final : public Tree {
  public:
   LmdbTree(Disk& disk, const std::string& name)
-      : directory_(disk.path() + "/" + name),
+      : disk_(disk),
+        directory_(disk.path() + "/" + name),
         path_(directory_ + "/" + kDataFile),
         marker_(disk, name) {}
 
@@ -307,7 +325,7 @@ class LmdbTree final : public Tree {
     MDB_txn* transaction = nullptr;
     KV_TRY(lmdb_status(::mdb_txn_begin(handle_.get(), nullptr, 0, &transaction),
                        "cannot write the checkpoint", path_));
-    auto writer = std::make_unique<LmdbWriter>(transaction, databases_, *file_, path_);
+    auto writer = std::make_unique<LmdbWriter>(transaction, databases_, *file_, disk_, path_);
     KV_TRY(load_roots(transaction));
     KV_TRY(writer->begin());
     return writer;
@@ -367,6 +385,7 @@ class LmdbTree final : public Tree {
     return rc;
   }
 
+  const Disk& disk_;
   std::string directory_;
   std::string path_;  // data file path, for error messages
   ClosedMarker marker_;

@@ -27,6 +27,7 @@ class MappedFile {
   MappedFile(const MappedFile&) = delete;
   MappedFile& operator=(const MappedFile&) = delete;
 
+  [[nodiscard]] int descriptor() const { return descriptor_; }
   // LMDB's page size, which may differ from the kernel's.
   [[nodiscard]] std::size_t page_bytes() const { return page_bytes_; }
   [[nodiscard]] std::uint64_t file_bytes() const;

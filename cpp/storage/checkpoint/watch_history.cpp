@@ -55,7 +55,9 @@ Status WatchHistoryWriter::write_block(const std::string& directory,
   if (!file) return std::unexpected(file.error());
   const auto write = [&](BytesView bytes) {
     end_.checksum = crc32c(bytes, end_.checksum);
-    return (*file)->write_at(std::exchange(end_.offset, end_.offset + bytes.size()), bytes);
+    const std::uint64_t offset = std::exchange(end_.offset, end_.offset + bytes.size());
+    return disk_.paces_checkpoints ? (*file)->write_paced(offset, bytes)
+                                   : (*file)->write_at(offset, bytes);
   };
   std::uint64_t skip = appends ? total - added : 0;
   Bytes header;

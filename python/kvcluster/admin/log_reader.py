@@ -145,7 +145,7 @@ class LogReader:
         except CommandError as error:
             if error.code != "COMPACTED":
                 raise
-        # The members stagger their checkpoints, so another one may still have the entries.
+        # Each member releases its log on its own, so another one may still have the entries.
         missing = self._next
         for address in self._client.nodes:
             with suppress(redis.RedisError), self._client.node_client(address) as node:

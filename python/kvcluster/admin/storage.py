@@ -2,6 +2,7 @@
 
 import errno
 import fcntl
+import io
 import os
 import re
 import sys
@@ -23,6 +24,8 @@ _STORAGE_PACKAGES = {"aiobotocore", "aiohttp", "botocore", "fsspec", "gcsfs", "g
 _PARTIAL_FILE = re.compile(r"\.(.+)\.\w+\.part")
 # S3 allows 10,000 parts. The 5 MiB of older versions of s3fs would limit a backup to 52 GB.
 _UPLOAD_PART_BYTES = 50 << 20
+# A node may share the disk, and its writes wait for all earlier requests to that disk.
+_SYNC_BYTES = 1 << 20
 
 
 def is_remote(location: Location) -> bool:
@@ -128,6 +131,13 @@ def writing(location: Location) -> Iterator[IO[bytes]]:
                 yield file
 
 
+class _SyncedFile(io.FileIO):
+    def write(self, data: Any) -> int:
+        count = super().write(memoryview(data)[:_SYNC_BYTES])
+        os.fsync(self)
+        return count
+
+
 @contextmanager
 def replacing(path: Path) -> Iterator[IO[bytes]]:
     """Replaces a local file atomically and durably. A link at `path` is replaced, not followed."""
@@ -137,7 +147,7 @@ def replacing(path: Path) -> Iterator[IO[bytes]]:
         raise OSError(errno.EINVAL, "Not a regular file")
     descriptor, name = tempfile.mkstemp(prefix=f".{path.name}.", suffix=".part", dir=path.parent)
     try:
-        with os.fdopen(descriptor, "wb") as file:
+        with io.BufferedWriter(_SyncedFile(descriptor, "wb"), _SYNC_BYTES) as file:
             yield file
             file.flush()
             os.fsync(descriptor)

@@ -63,6 +63,14 @@ TEST(CheckpointPolicy, ThrottlesWritesBeforeApplyUntilCheckpointFinishes) {
   }
 }
 
+TEST(CheckpointPolicy, AnnouncesThrottlingHalfwayThroughCheckpoint) {
+  CheckpointPolicy policy = policy_for(1);
+  policy.on_started({Index(9), 1000, 100});
+  EXPECT_FALSE(policy.will_throttle_soon({Index(10), 1499, 49}));
+  EXPECT_TRUE(policy.will_throttle_soon({Index(10), 1500, 0}));
+  EXPECT_TRUE(policy.will_throttle_soon({Index(10), 1000, 50}));
+}
+
 TEST(CheckpointPolicy, CountsReplayedLog) {
   EXPECT_TRUE(policy_for(1, Index(5), 600).due({Index(9), 400, 0}, three_voters()));
   EXPECT_FALSE(policy_for(1, Index(5), 600).due({Index(9), 399, 0}, three_voters()));

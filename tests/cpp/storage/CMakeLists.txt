@@ -16,6 +16,11 @@ kv_test(storage_wal
     wal_test.cpp
   DEPENDS disk storage fmt::fmt)
 
+kv_test(storage_pacing
+  SOURCES pacing_test.cpp
+  DEPENDS disk storage fmt::fmt)
+target_link_options(storage_pacing_test PRIVATE LINKER:--wrap=sync_file_range)
+
 kv_test(storage
   SOURCES
     checkpoint_crash_test.cpp
