@@ -89,6 +89,7 @@ NodeStatus LocalNode::status() const {
   status.phase = node().phase();
   status.uptime = uptime();
   status.members = member_statuses();
+  status.cluster_began_alone = peers().local().cluster_began_alone();
   // The store is null if the node failed while reopening it, but status requests can still arrive.
   if (node().store() != nullptr) {
     status.storage = storage_status();

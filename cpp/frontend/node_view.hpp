@@ -68,6 +68,7 @@ struct NodeStatus {
   node::Phase phase = node::Phase::kBootstrapping;
   Duration uptime{};
   std::vector<MemberStatus> members;  // sorted by id; includes this node
+  bool cluster_began_alone = false;
 
   // These fields have default values during kBootstrapping, when there is no replica.
   raft::CoreStatus core;

@@ -1,4 +1,5 @@
 // The kvstore program, which runs one node of a cluster.
+#include <fcntl.h>
 #include <sys/resource.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -8,6 +9,7 @@
 #include <condition_variable>
 #include <cstdio>
 #include <cstdlib>
+#include <future>
 #include <mutex>
 #include <stop_token>
 #include <string>
@@ -68,12 +70,27 @@ std::vector<std::string> environment_variables() {
   return variables;
 }
 
+// A closed standard stream would pass its descriptor, and thus its output, to one of our files.
+void open_standard_streams() {
+  int descriptor = 0;
+  while (descriptor >= 0 && descriptor <= STDERR_FILENO) descriptor = ::open("/dev/null", O_RDWR);
+  ::close(descriptor);
+}
+
+// Standard output may be a full pipe, which must not prevent the exit.
+void print_line(const std::string& text) {
+  std::packaged_task<void()> print(
+      [line = text + "\n"] { std::ignore = ::write(STDOUT_FILENO, line.data(), line.size()); });
+  const std::future<void> printed = print.get_future();
+  std::thread(std::move(print)).detach();
+  printed.wait_for(std::chrono::seconds(1));
+}
+
 Status report_ready(const server::Server& node, const kvstore::CliOptions& options) {
   if (!options.ports_file.empty()) {
     KV_TRY(kvstore::write_file_atomically(options.ports_file, kvstore::ready_json(node)));
   }
-  std::printf("%s\n", kvstore::ready_line(node).c_str());
-  std::fflush(stdout);
+  print_line(kvstore::ready_line(node));
   kvstore::notify_systemd();
   return {};
 }
@@ -83,10 +100,7 @@ void print_when_serving(server::Server& node, const std::string& message) {
   while (!node.is_ready()) {
     if (node.wait_for(kInterval)) return;
   }
-  // The log may have filled a shared pipe by now. A blocked write must not prevent the exit.
-  std::thread([line = message + "\n"] {
-    std::ignore = ::write(STDOUT_FILENO, line.data(), line.size());
-  }).detach();
+  print_line(message);
 }
 
 #ifdef KVCLUSTER_TCMALLOC
@@ -128,6 +142,7 @@ void release_free_memory(const std::stop_token& stop, std::size_t reserve_bytes)
 int main(int argc, char** argv) {
   // Make new files accessible only to their owner.
   ::umask(0077);
+  open_standard_streams();
   raise_open_file_limit();
   const std::vector<std::string> arguments(argv + 1, argv + argc);
   const auto options = kvstore::parse_command_line(arguments, environment_variables());

@@ -123,13 +123,12 @@ std::vector<PeerNetwork::PeerConnectionState> Membership::peer_states() const {
 }
 
 void Membership::warn_of_delayed_join(Instant now) {
-  const raft::Configuration* const initial = peers_.local().initial_members();
   if (peers_.formation().awaits_existing_cluster()) {
     log_.warn(peers_.formation().explain(), {{"event", "join_delayed"}});
   } else if (replica_ == nullptr) {
     next_join_warning_ = now + kJoinGracePeriod;
     return;
-  } else if (initial != nullptr && initial->members.size() == 1) {
+  } else if (peers_.local().cluster_began_alone()) {
     for (const settings::PeerAddress& peer : options_.peers) {
       if (replica_->core().configuration().find(peer.id) != nullptr) continue;
       log_.warn(fmt::format("node {} is listed in 'peers', but is not a member of this cluster. "

@@ -46,6 +46,18 @@ std::optional<Problem> member_down(const MetricSource& source) {
                              fmt::join(down, ", "), down.size() == 1 ? "is" : "are")};
 }
 
+// Three members survive a failure, so a stale list of peers is harmless from then on.
+std::optional<Problem> peer_not_member(const MetricSource& source) {
+  const std::vector<MemberStatus>& members = source.status.members;
+  if (!source.status.cluster_began_alone || members.size() >= 3) return std::nullopt;
+  for (const settings::PeerAddress& peer : source.parts.view.options().peers) {
+    if (std::ranges::find(members, peer.id, &MemberStatus::id) == members.end())
+      return Problem{
+          fmt::format("Node {} is listed in peers, but has not joined.", peer.id.value())};
+  }
+  return std::nullopt;
+}
+
 // A cache is meant to fill its quota, so the size is a problem only if nothing can be evicted.
 std::optional<Problem> quota_nearly_full(const MetricSource& source) {
   const StorageStatus& storage = source.status.storage;
@@ -199,6 +211,8 @@ constexpr HealthCheck kHealthChecks[] = {
     {"member_down", CheckScope::kCluster, member_down,
      "Restart the node, or check its network. If a majority of the members is lost for good, see "
      "docs/runbooks/lost-quorum.md."},
+    {"peer_not_member", CheckScope::kNode, peer_not_member,
+     "Start that node with an empty data directory and read its log, or remove it from peers."},
     {"slow_requests", CheckScope::kNode, slow_requests,
      "Remove that cause. For more detail, run CONFIG SET latency-monitor-threshold 100, and later "
      "LATENCY DOCTOR on that node."},

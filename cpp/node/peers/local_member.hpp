@@ -83,6 +83,9 @@ class LocalMember {
   [[nodiscard]] const raft::Configuration* initial_members() const {
     return genesis_ ? &genesis_->configuration : nullptr;
   }
+  [[nodiscard]] bool cluster_began_alone() const {
+    return genesis_ && genesis_->configuration.members.size() == 1;
+  }
   // Whether this node has formed its cluster alone, and is still its only member.
   [[nodiscard]] bool is_alone() const;
   // Whether this node has always been alone, and has never taken a write.

@@ -20,6 +20,7 @@ std::unique_ptr<FileWatcher> watch_redis_files(asio::io_context& io, const DumpF
   for (std::string path; list >> size >> std::ws && std::getline(list, path); loaded[path] = size)
     paths.push_back(path);
   if (!dump.path.empty()) paths.push_back(dump.path);
+  if (!dump.link.empty()) paths.push_back(dump.link.parent_path());
   if (paths.empty()) return nullptr;
 
   const auto find_change = [dump, loaded, first = dump.size_and_checksum()]() -> std::string {
@@ -27,6 +28,7 @@ std::unique_ptr<FileWatcher> watch_redis_files(asio::io_context& io, const DumpF
       std::error_code missing;
       if (std::filesystem::file_size(path, missing) != loaded_size && !missing) return path;
     }
+    if (dump.has_foreign_manifest().value_or(false)) return dump.link.parent_path();
     // If the node replaces its dump during the check, the dump looks foreign.
     const std::string current = dump.size_and_checksum();
     const bool is_replaced =

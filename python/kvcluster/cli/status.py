@@ -134,6 +134,11 @@ def _wait(observe: Callable[[], Survey], timeout: float) -> tuple[Survey, bool]:
                 for node in survey.nodes
                 if node.is_learner or (node.status and node.status.applied_index < target)
             ]
+            pending += (
+                "the peers to join"
+                for warning in health.warnings(survey)
+                if warning["name"] == "peer_not_member"
+            )
             if survey.leader and not pending:
                 return survey, True
             waiting = f"Waiting for {pending[0] if pending else 'a leader'}"

@@ -198,7 +198,7 @@ def test_every_warning_has_a_test_and_is_documented(
 ) -> None:
     names = set(re.findall(r'kvcluster_warning{name="(\w+)"}', fetch(cluster, "metrics")))
     others = {"certificate_expiring", "extra_passwords", "passwords_differ", "upgrade_unfinished"}
-    others |= {"first_password", "no_peer_secret", "slow_requests"}
+    others |= {"first_password", "no_peer_secret", "peer_not_member", "slow_requests"}
     assert names == {*CAUSES, *others}
     runbook = (repository / "docs/runbooks/monitoring.md").read_text()
     assert set(re.findall(r"^\| `(\w+_\w+)` \|", runbook, re.MULTILINE)) == names

@@ -30,7 +30,9 @@ def machine() -> Iterator[Machine]:
         yield Machine(Path(cleanup.enter_context(tempfile.TemporaryDirectory())), cleanup)
 
 
-def start_beside_redis(machine: Machine, options: str) -> list[subprocess.Popen[bytes]]:
+def start_beside_redis(
+    machine: Machine, options: str, late: str = "set late 1"
+) -> list[subprocess.Popen[bytes]]:
     """Starts a node on the volume of an idle Redis, as a rolling update does."""
     old = machine.spawn(["redis-server", "--port", "7000", *shlex.split(options)])
     machine.await_reply("-p 7000 set early 1", "OK")
@@ -39,7 +41,7 @@ def start_beside_redis(machine: Machine, options: str) -> list[subprocess.Popen[
     machine.await_reply("get early", "1")
     assert machine.cli("save") == "OK"
     assert "redis_files_changed" not in machine.cli("kv.status")
-    assert machine.cli("-p 7000 set late 1") == "OK"
+    machine.cli(f"-p 7000 -e {late}")
     return [old, node]
 
 
@@ -81,6 +83,11 @@ def test_late_append_of_redis_is_a_warning_until_its_files_are_gone(machine: Mac
     machine.start(options)
     machine.await_reply("get late", "1")
     assert "redis_files_changed" not in machine.cli("kv.status")
+
+
+def test_late_rewrite_of_redis_is_a_warning(machine: Machine) -> None:
+    start_beside_redis(machine, "--appendonly yes --save ''", late="bgrewriteaof")
+    await_warning(machine, "/appendonlydir")
 
 
 def test_second_node_on_a_volume_names_the_strategy(machine: Machine) -> None:

@@ -12,6 +12,7 @@ from kvcluster.native.binaries import find_binary
 from kvcluster.process.node import NodeProcess, plan_node
 from kvcluster.testing.disk_faults import EXIT_STORAGE
 from tests.py.support.clusters import CALL_SECONDS, StartCluster
+from tests.py.support.processes import kvcluster
 
 
 @contextmanager
@@ -83,6 +84,20 @@ def test_unused_nodes_join_the_node_with_data(stopped: LocalCluster) -> None:
     stopped.wait_for(lambda: "cannot be reached" in stopped.status(2).message, what="the wait")
     stopped.restart(1)
     assert_all_serve_the_data(stopped)
+
+
+def test_status_waits_until_the_peers_have_joined(stopped: LocalCluster) -> None:
+    def status(wait: str) -> tuple[int, bool]:
+        result = kvcluster("status", "--nodes", stopped.address(1), "--wait", wait)
+        return result.returncode, "is listed in peers, but has not joined" in result.stdout
+
+    shutil.rmtree(stopped.data_dir(2))
+    for node in (1, 2):
+        stopped.restart(node)
+        stopped.wait_for(partial(is_ready, stopped, node), what=f"node {node}")
+        assert status("1s") == (1, True)
+    stopped.restart(3)
+    assert status("1m") == (0, False)
 
 
 @pytest.mark.parametrize("order", [(1, 2, 3), (3, 2, 1), (2, 1, 3)], ids=str)

@@ -92,6 +92,23 @@ def test_ready_message_waits_for_a_leader_and_does_not_block_the_exit(
         assert node.wait(30) == 0
 
 
+@pytest.mark.parametrize("redirection", ["", "<&- >&- 2>&-"], ids=["full", "closed"])
+def test_node_starts_and_stops_with_an_unusable_output(
+    tmp_path: Path, reserved_port: int, redirection: str
+) -> None:
+    command = f'exec "$0" --port {reserved_port} --data-dir data {redirection}'
+    read_fd, write_fd = os.pipe()
+    with os.fdopen(read_fd, "rb"), os.fdopen(write_fd, "wb", 0) as pipe:
+        pipe.write(bytes(fcntl.fcntl(pipe, fcntl.F_GETPIPE_SZ)))
+        argv = ["sh", "-c", command, str(find_binary("kvstore"))]
+        with killed_on_exit(subprocess.Popen(argv, cwd=tmp_path, stdout=pipe)) as node:
+            with Client([f"127.0.0.1:{reserved_port}"], timeout=60) as client:
+                client.put("key", "value")
+            node.terminate()
+            assert node.wait(30) == 0
+    assert b"ready" not in (tmp_path / "data" / "LOCK").read_bytes()
+
+
 @pytest.mark.parametrize("flags", [(), ("--log-format", "json")])
 def test_full_log_pipe_blocks_neither_requests_nor_shutdown(
     tmp_path: Path, reserved_port: int, flags: tuple[str, ...]

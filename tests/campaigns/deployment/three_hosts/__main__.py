@@ -89,10 +89,12 @@ def grow(site: Site) -> None:
         site.save_files(node)
     for node in site.members[1:]:
         site.follow(site.node(node), GROW, 3)
-    assert not site.node(1).succeeds("VOLUME=mistyped docker compose up --detach")
     names = ",".join(map(name, site.members))
     settings = site.guide.block(GROW, 4)
     application.turn_node_into_proxy(re.sub(r"kv1\S+", names, settings))
+    mistyped = f"HOME=$(dirname $PWD); export VOLUME=mistyped; {site.guide.block(GROW, 4, 1)}"
+    assert not application.shell.succeeds(mistyped)
+    application.wait_for_writes()
     start = time.monotonic()
     site.follow(application.shell, GROW, 4, variant=1)
     site.check_outage(start, time.monotonic())
