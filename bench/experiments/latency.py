@@ -22,7 +22,7 @@ TITLE = "Latency at a fixed rate"
 RATE = 2000
 
 _CLIENTS = 50
-# With this memory, the writes modify enough pages for a checkpoint every 25 s.
+# With this memory, the writes modify enough pages for a checkpoint about every 20 s.
 _KEYS, _VALUE_BYTES, _SECONDS, _MEMORY_MIB = 200_000, 500, 90, 512
 _QUICK_KEYS, _QUICK_SECONDS = 1000, 1
 _FILL_DEPTH = 500
