@@ -10,7 +10,7 @@ import tempfile
 from pathlib import Path
 
 from tests.campaigns.deployment.docker import Docker, private_docker
-from tests.campaigns.harness import HarnessError
+from tests.harness import HarnessError
 
 ROOT = Path(__file__).resolve().parents[1]
 DIST = ROOT / "dist"

@@ -22,11 +22,11 @@ from bench.experiments import (
     replicated,
     throughput,
 )
-from bench.machine import describe_run, file_system, is_in_memory
 from bench.options import Options
 from bench.page import PAGE_FILE, Section, update_page
 from bench.readme import with_figures
 from kvcluster.testing.guard import Guard
+from tests.harness.machine import describe_run, file_system, is_in_memory
 
 _ROOT = Path(__file__).resolve().parents[1]
 _RESULTS = _ROOT / "docs" / "results"

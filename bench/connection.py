@@ -9,8 +9,8 @@ from collections.abc import Sequence
 
 import hiredis
 
-from tests.campaigns.harness import HarnessError
-from tests.campaigns.harness.resp import pack
+from tests.harness import HarnessError
+from tests.harness.resp import pack
 
 Command = Sequence[str]
 

@@ -8,9 +8,9 @@ import re
 from dataclasses import dataclass
 
 from bench.systems import etcd_programs
-from tests.campaigns.harness import ROOT, HarnessError
-from tests.campaigns.harness.commands import run
-from tests.campaigns.harness.packages import NODE_DIR, command_for
+from tests.harness import ROOT, HarnessError
+from tests.harness.commands import run
+from tests.harness.packages import NODE_DIR, command_for
 
 
 @dataclass(frozen=True, slots=True)

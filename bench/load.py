@@ -18,8 +18,8 @@ from itertools import islice
 
 import hiredis
 
-from tests.campaigns.harness import HarnessError
-from tests.campaigns.harness.resp import pack
+from tests.harness import HarnessError
+from tests.harness.resp import pack
 
 _TIMEOUT_SECONDS = 120
 _CHUNK_BYTES = 1 << 16

@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Protocol, TypeVar
 
 from bench.volumes import new_cloud_volume
-from tests.campaigns.harness import HarnessError
+from tests.harness import HarnessError
 
 Log = Callable[[str], None]
 

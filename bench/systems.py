@@ -15,12 +15,11 @@ from bench.connection import Connection
 from bench.options import Options
 from kvcluster import LocalCluster
 from kvcluster.testing.waiting import wait_until
-from tests.campaigns.compatibility import comparison
-from tests.campaigns.harness import BUILD, ROOT, HarnessError
-from tests.campaigns.harness.commands import run
-from tests.campaigns.harness.packages import fetch_conda_program, tool
-from tests.campaigns.harness.processes import Process, free_port
-from tests.campaigns.harness.servers import RedisServer, redis_server, send_command
+from tests.harness import BUILD, ROOT, HarnessError, packages
+from tests.harness.commands import run
+from tests.harness.packages import fetch_conda_program, tool
+from tests.harness.processes import Process, free_port
+from tests.harness.servers import RedisServer, redis_server, send_command
 
 KVCLUSTER, REDIS, ETCD = "kvcluster", "Redis", "etcd"
 REPLICATED_REDIS = "Replicated Redis"
@@ -133,7 +132,7 @@ def kvcluster(
 
 def current_redis() -> Path:
     """Installs the Redis that `./dev compat` also uses, and returns its server."""
-    return fetch_conda_program(BUILD / "compatibility", comparison.REDIS)
+    return fetch_conda_program(BUILD / "compatibility", packages.REDIS)
 
 
 @contextmanager

@@ -8,8 +8,8 @@ from contextlib import ExitStack, contextmanager
 from functools import cache
 from pathlib import Path
 
-from tests.campaigns.harness import BUILD, ROOT
-from tests.campaigns.harness.commands import run
+from tests.harness import BUILD, ROOT
+from tests.harness.commands import run
 
 # The baseline of a gp3 volume on AWS.
 CLOUD_LATENCY_MS, CLOUD_REQUESTS_PER_SECOND, CLOUD_MB_PER_SECOND = 1, 3000, 125

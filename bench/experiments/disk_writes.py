@@ -19,10 +19,10 @@ from bench.systems import ELECTION_TIMEOUT_MS, KVCLUSTER, REDIS
 from bench.tables import TableData
 from bench.volumes import new_volume
 from kvcluster import LocalCluster
-from tests.campaigns.harness import HarnessError
-from tests.campaigns.harness.commands import run as run_command
-from tests.campaigns.harness.resp import Command, Connection
-from tests.campaigns.harness.servers import redis_server, redis_version
+from tests.harness import HarnessError
+from tests.harness.commands import run as run_command
+from tests.harness.resp import Command, Connection
+from tests.harness.servers import redis_server, redis_version
 
 TITLE = "Disk writes of a quiet server"
 

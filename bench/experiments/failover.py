@@ -14,7 +14,7 @@ from bench.options import Options
 from bench.page import Section
 from bench.tables import TableData
 from kvcluster import LocalCluster
-from tests.campaigns.harness import HarnessError
+from tests.harness import HarnessError
 
 TITLE = "Failover"
 CRASH, PARTITION, _NO_FAULT = "SIGKILL", "partition", "none"

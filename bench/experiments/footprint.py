@@ -14,8 +14,8 @@ from bench.page import Section
 from bench.systems import ETCD, KVCLUSTER, REDIS, VALUE_BYTES, Servers
 from bench.tables import TableData
 from kvcluster.testing.waiting import wait_until
-from tests.campaigns.harness import HarnessError
-from tests.campaigns.harness.processes import anonymous_bytes
+from tests.harness import HarnessError
+from tests.harness.processes import anonymous_bytes
 
 TITLE = "Memory and restart time"
 

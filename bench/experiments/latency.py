@@ -16,7 +16,7 @@ from bench.options import Options
 from bench.page import Section
 from bench.systems import KVCLUSTER, REDIS, REPLICATED_REDIS, Node
 from bench.tables import TableData
-from tests.campaigns.harness.servers import redis_version
+from tests.harness.servers import redis_version
 
 TITLE = "Latency at a fixed rate"
 RATE = 2000

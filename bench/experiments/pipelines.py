@@ -17,8 +17,8 @@ from bench.shapes import LIBRARY, SCRIPTS, SHAPES, Data, Shape
 from bench.systems import ELECTION_TIMEOUT_MS, REDIS, redis, warm_cluster
 from bench.tables import TableData
 from kvcluster import LocalCluster
-from tests.campaigns.harness import HarnessError
-from tests.campaigns.harness.servers import redis_version
+from tests.harness import HarnessError
+from tests.harness.servers import redis_version
 
 TITLE = "Pipelines on one connection"
 

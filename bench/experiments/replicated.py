@@ -11,7 +11,7 @@ from bench.options import Options
 from bench.page import Section
 from bench.systems import KVCLUSTER, REPLICATED_REDIS, VALUE_BYTES
 from bench.tables import TableData, rounded, spread
-from tests.campaigns.harness.servers import redis_version
+from tests.harness.servers import redis_version
 
 TITLE = "Replicated Redis"
 

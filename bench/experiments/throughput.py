@@ -20,7 +20,7 @@ from bench.page import Section
 from bench.plots import plot_ratios
 from bench.systems import ETCD, KVCLUSTER, REDIS, VALUE_BYTES, Node
 from bench.tables import TableData, rounded, spread
-from tests.campaigns.harness.servers import redis_version
+from tests.harness.servers import redis_version
 
 TITLE = "Throughput"
 

@@ -16,7 +16,7 @@ from playwright.sync_api import Browser, expect, sync_playwright
 
 from kvcluster import Client, LocalCluster
 from kvcluster.cli.shell import cluster_builtins, general_builtins
-from tests.campaigns.harness.processes import free_port
+from tests.harness.processes import free_port
 from tests.py.support.clusters import PatientCluster, StartCluster
 from tests.py.support.docs_sandbox import Sandbox
 from tests.py.support.effort import sized

@@ -11,9 +11,9 @@ import pytest
 from kvcluster import LocalCluster
 from tests.campaigns.golden import workload
 from tests.campaigns.golden.contents import connect, run
-from tests.campaigns.harness import BUILD
-from tests.campaigns.harness.differential import with_error_texts
-from tests.campaigns.harness.resp import Connection
+from tests.harness import BUILD
+from tests.harness.differential import with_error_texts
+from tests.harness.resp import Connection
 from tests.py.support.differential_bitmap_hll_geo_sort import computed_command
 from tests.py.support.differential_commands import Commands
 

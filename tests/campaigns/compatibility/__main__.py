@@ -36,10 +36,10 @@ from tests.campaigns.compatibility.subscriber_outages import (
     run_subscribers,
 )
 from tests.campaigns.compatibility.suites import ClientSuite, suites
-from tests.campaigns.harness import BUILD, ROOT
-from tests.campaigns.harness.failures import FAILURES
-from tests.campaigns.harness.packages import fetch_conda_program
-from tests.campaigns.harness.servers import redis_server, redis_version, three_node_cluster
+from tests.harness import BUILD, ROOT
+from tests.harness.failures import FAILURES
+from tests.harness.packages import fetch_conda_program
+from tests.harness.servers import redis_server, redis_version, three_node_cluster
 
 _PAGE = ROOT / "docs/results/compatibility.md"
 _WORK_DIR = BUILD / "compatibility"

@@ -11,8 +11,8 @@ from pathlib import Path
 from tests.campaigns.compatibility.conversations.scenarios import SCENARIOS
 from tests.campaigns.compatibility.outcomes import PartResult, compare, read_outcomes
 from tests.campaigns.compatibility.runner import Log
-from tests.campaigns.harness.commands import run
-from tests.campaigns.harness.packages import command_for, install_python
+from tests.harness.commands import run
+from tests.harness.packages import command_for, install_python
 
 _PROGRAMS = Path(__file__).resolve().parent / "conversations"
 # docs/guides/connecting.md names the versions of the frameworks.

@@ -13,9 +13,9 @@ from collections.abc import Callable, Iterable
 
 from tests.campaigns.compatibility.outcomes import Outcome, PartResult
 from tests.campaigns.compatibility.runner import Log
-from tests.campaigns.harness import HarnessError
-from tests.campaigns.harness.failures import FAILURES
-from tests.campaigns.harness.servers import ServerFactory, send_command
+from tests.harness import HarnessError
+from tests.harness.failures import FAILURES
+from tests.harness.servers import ServerFactory, send_command
 
 # A name, and a function that raises `HarnessError` or `OSError` if the check fails.
 Check = tuple[str, Callable[[], object]]

@@ -15,14 +15,10 @@ from pathlib import Path
 from typing import Any
 
 from tests.campaigns.compatibility.checks import Check, CheckError
-from tests.campaigns.harness.differential import replies_match, with_error_texts
-from tests.campaigns.harness.packages import fetch_conda_program
-from tests.campaigns.harness.resp import Connection
-from tests.campaigns.harness.servers import redis_server
-
-# Packages of conda-forge.
-REDIS = "redis-server=8.8.0"
-VALKEY = "valkey-server=9.1.0"
+from tests.harness.differential import replies_match, with_error_texts
+from tests.harness.packages import fetch_conda_program
+from tests.harness.resp import Connection
+from tests.harness.servers import redis_server
 
 _SEEDS = 50
 _COMMANDS_PER_SEED = 300

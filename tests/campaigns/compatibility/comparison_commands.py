@@ -5,8 +5,9 @@ from __future__ import annotations
 import random
 from typing import Any
 
-from tests.campaigns.compatibility.comparison import REDIS, VALKEY, Command, Comparison
+from tests.campaigns.compatibility.comparison import Command, Comparison
 from tests.campaigns.compatibility.comparison_fields import field_commands, normalize_fields
+from tests.harness.packages import REDIS, VALKEY
 
 _KEYS = ["a", "b", "c"]
 _VALUES = ["", "1", "01", "GET", "v" * 70_000, "v" * 69_999 + "w"]

@@ -15,7 +15,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from tests.campaigns.compatibility.outcomes import Result, outcome_line
-from tests.campaigns.harness.servers import send_command
+from tests.harness.servers import send_command
 
 _TEST = re.compile(r"^func (Test\w*)\(\w+ \*testing\.T\)", re.MULTILINE)
 _FAILURE = re.compile(r"^\s*(?:\w+\.go:\d+|panic): .*?(?=^--- |\Z)", re.MULTILINE | re.DOTALL)

@@ -11,8 +11,8 @@ from functools import partial
 from pathlib import Path
 
 from tests.campaigns.compatibility.checks import Check
-from tests.campaigns.harness.commands import run
-from tests.campaigns.harness.packages import command_for, install_python
+from tests.harness.commands import run
+from tests.harness.packages import command_for, install_python
 
 _PROGRAMS = Path(__file__).resolve().parent / "libraries"
 _TIMEOUT_SECONDS = 300

@@ -22,11 +22,11 @@ from tests.campaigns.compatibility.juicefs_files import DIRECTORIES, Writer, dif
 from tests.campaigns.compatibility.load_balancer import haproxy
 from tests.campaigns.compatibility.outcomes import Outcome, PartResult
 from tests.campaigns.compatibility.runner import Log
-from tests.campaigns.harness import CommandError, HarnessError
-from tests.campaigns.harness.commands import UNSHARE, python, run
-from tests.campaigns.harness.packages import install_python
-from tests.campaigns.harness.processes import Process, in_background
-from tests.campaigns.harness.servers import local_cluster
+from tests.harness import CommandError, HarnessError
+from tests.harness.commands import UNSHARE, python, run
+from tests.harness.packages import install_python
+from tests.harness.processes import Process, in_background
+from tests.harness.servers import local_cluster
 
 _VERSION = "1.4.2"
 JUICEFS_TITLE = f"JuiceFS {_VERSION} while nodes are killed"

@@ -17,11 +17,11 @@ from pathlib import Path
 from tests.campaigns.compatibility.outcomes import Outcome, PartResult
 from tests.campaigns.compatibility.runner import Log
 from tests.campaigns.compatibility.sources import build_go_program
-from tests.campaigns.harness import ROOT
-from tests.campaigns.harness.packages import command_for
-from tests.campaigns.harness.pops import wait_for_pending_pops
-from tests.campaigns.harness.processes import Process, free_port
-from tests.campaigns.harness.servers import (
+from tests.harness import ROOT
+from tests.harness.packages import command_for
+from tests.harness.pops import wait_for_pending_pops
+from tests.harness.processes import Process, free_port
+from tests.harness.servers import (
     close_connections,
     local_cluster,
     redis_server,

@@ -15,14 +15,14 @@ from kvcluster import Client, LocalCluster
 from kvcluster.cli.redis_server.settings import ALIASES, REFUSED, interpret
 from kvcluster.cli.redis_server.syntax import Directive
 from tests.campaigns.compatibility.checks import CheckError
-from tests.campaigns.compatibility.comparison import REDIS, VALKEY
 from tests.campaigns.compatibility.migration_data import WriteLoad, fill, has_field_ttls
 from tests.campaigns.compatibility.outcomes import Outcome, PartResult
 from tests.campaigns.compatibility.runner import Log
-from tests.campaigns.harness.commands import KVCLUSTER, capture
-from tests.campaigns.harness.failures import FAILURES
-from tests.campaigns.harness.processes import Process
-from tests.campaigns.harness.servers import local_cluster, redis_server
+from tests.harness.commands import KVCLUSTER, capture
+from tests.harness.failures import FAILURES
+from tests.harness.packages import REDIS, VALKEY
+from tests.harness.processes import Process
+from tests.harness.servers import local_cluster, redis_server
 
 # The conda-forge package of each source. None is the system's Redis.
 SOURCES = {"redis-7": None, "redis-8": REDIS, "valkey-9": VALKEY}

@@ -15,8 +15,8 @@ from tests.campaigns.compatibility.outcomes import (
     read_outcomes,
 )
 from tests.campaigns.compatibility.suites import ClientSuite, Suite
-from tests.campaigns.harness.processes import Process
-from tests.campaigns.harness.servers import (
+from tests.harness.processes import Process
+from tests.harness.servers import (
     Server,
     ServerFactory,
     close_connections,

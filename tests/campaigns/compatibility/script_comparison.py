@@ -15,9 +15,9 @@ from random import Random
 from tests.campaigns.compatibility.checks import Check, CheckError
 from tests.campaigns.compatibility.script_cases import LIBRARIES, REPLIES
 from tests.campaigns.compatibility.script_values import Generator
-from tests.campaigns.harness.packages import fetch_conda_program
-from tests.campaigns.harness.resp import Connection
-from tests.campaigns.harness.servers import redis_server
+from tests.harness.packages import fetch_conda_program
+from tests.harness.resp import Connection
+from tests.harness.servers import redis_server
 
 SCRIPTS_TITLE = "Random comparison of scripts with Redis 7.4"
 SCRIPT_PARTS = [*LIBRARIES, "replies"]

@@ -11,7 +11,7 @@ from pathlib import Path
 from tests.campaigns.compatibility.load_balancer import cluster_backends, run_rounds
 from tests.campaigns.compatibility.outcomes import PartResult
 from tests.campaigns.compatibility.runner import Log
-from tests.campaigns.harness.packages import command_for
+from tests.harness.packages import command_for
 
 _PROGRAMS = Path(__file__).resolve().parent / "sentinel"
 

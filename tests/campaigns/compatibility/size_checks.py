@@ -14,8 +14,8 @@ import hiredis
 
 from tests.campaigns.compatibility.checks import Check, CheckError
 from tests.campaigns.compatibility.size_cases import FAMILIES, Command
-from tests.campaigns.harness.resp import Connection
-from tests.campaigns.harness.servers import redis_server
+from tests.harness.resp import Connection
+from tests.harness.servers import redis_server
 
 _TIMEOUT_SECONDS = 120
 _UNORDERED = {"KEYS", "SMEMBERS", "SDIFF", "SPOP", "GEOSEARCH"}

@@ -10,8 +10,8 @@ from collections.abc import Sequence
 from importlib.metadata import version
 from pathlib import Path
 
-from tests.campaigns.harness import HarnessError
-from tests.campaigns.harness.packages import NPM_INSTALL, go, tool
+from tests.harness import HarnessError
+from tests.harness.packages import NPM_INSTALL, go, tool
 
 # One source entry for each configured binary repository.
 _SOURCE_LINES = "deb-src $(REPO_URI) $(RELEASE) $(COMPONENT)"

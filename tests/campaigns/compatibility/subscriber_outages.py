@@ -1,8 +1,8 @@
 """Checks that subscribers with default settings receive messages again after an outage.
 
-The programs in `harness/clients/` run at once, and connect to the same node. That node is without a
-majority for 8, 18 and 60 s in turn. A case counts only if the program survives a Redis that is down
-for as long.
+The programs in `tests/harness/clients/` run at once, and connect to the same node. That node is
+without a majority for 8, 18 and 60 s in turn. A case counts only if the program survives a Redis
+that is down for as long.
 """
 
 from __future__ import annotations
@@ -21,11 +21,11 @@ from kvcluster.testing.waiting import WAIT_SECONDS, wait_until
 from tests.campaigns.compatibility.outcomes import Outcome, PartResult, compare
 from tests.campaigns.compatibility.page import Section
 from tests.campaigns.compatibility.runner import Log
-from tests.campaigns.harness import HarnessError
-from tests.campaigns.harness.clients import PROGRAMS
-from tests.campaigns.harness.packages import command_for
-from tests.campaigns.harness.processes import Process
-from tests.campaigns.harness.servers import (
+from tests.harness import HarnessError
+from tests.harness.clients import PROGRAMS
+from tests.harness.packages import command_for
+from tests.harness.processes import Process
+from tests.harness.servers import (
     RedisServer,
     local_cluster,
     redis_server,

@@ -23,10 +23,10 @@ from tests.campaigns.compatibility.sources import (
     prepare_bullmq,
     redis_source_version,
 )
-from tests.campaigns.harness import ROOT, HarnessError
-from tests.campaigns.harness.commands import run
-from tests.campaigns.harness.packages import install_python
-from tests.campaigns.harness.servers import redis_version
+from tests.harness import ROOT, HarnessError
+from tests.harness.commands import run
+from tests.harness.packages import install_python
+from tests.harness.servers import redis_version
 
 _HERE = Path(__file__).resolve().parent
 # Excludes stress tests, and tests that need DEBUG or Redis replication.

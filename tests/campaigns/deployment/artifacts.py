@@ -4,7 +4,7 @@ import argparse
 import sys
 from pathlib import Path
 
-from tests.campaigns.harness import BUILD, ROOT, VERSION
+from tests.harness import BUILD, ROOT, VERSION
 
 IMAGE = f"localhost/kvcluster:{VERSION}"
 

@@ -8,11 +8,11 @@ from pathlib import Path
 
 from tests.campaigns.deployment.artifacts import IMAGE, argument_parser, find_artifact
 from tests.campaigns.deployment.docker import private_docker
-from tests.campaigns.deployment.guide import Guide
 from tests.campaigns.deployment.old_artifacts import NEW_LEVEL, OLD_IMAGE, OLD_LEVEL, old_image
 from tests.campaigns.deployment.terminal import Terminal, install_compose
-from tests.campaigns.harness import ROOT
 from tests.campaigns.upgrade.old_release import LAST_RELEASE
+from tests.harness import ROOT
+from tests.harness.guide import Guide
 
 NODES = (1, 2, 3)
 

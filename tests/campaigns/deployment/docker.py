@@ -8,9 +8,9 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from tests.campaigns.harness import HarnessError
-from tests.campaigns.harness.commands import capture, run
-from tests.campaigns.harness.packages import unpack_debian
+from tests.harness import HarnessError
+from tests.harness.commands import capture, run
+from tests.harness.packages import unpack_debian
 
 BASE_IMAGE = "localhost/debian:12"
 # The network namespace that containers with --network=host enter. The first one creates the file.

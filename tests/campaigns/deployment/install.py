@@ -11,7 +11,7 @@ from pathlib import Path
 from tests.campaigns.deployment.artifacts import argument_parser, find_artifact
 from tests.campaigns.deployment.docker import BASE_IMAGE, WHEEL_DOCKERFILE, Docker, private_docker
 from tests.campaigns.deployment.old_artifacts import NEW_LEVEL, OLD_LEVEL, old_packages
-from tests.campaigns.harness.commands import run
+from tests.harness.commands import run
 
 HOSTS = ("kv1", "kv2", "kv3")
 TARBALL, WHEEL = "kvcluster-*-linux-*.tar.gz", "kvcluster-*.whl"

@@ -24,10 +24,10 @@ from kvcluster.certificates import Authority, Certificate
 from kvcluster.process.ports import ReservedPort
 from kvcluster.testing import LocalCluster
 from kvcluster.testing.waiting import wait_until
-from tests.campaigns.harness import ROOT
-from tests.campaigns.harness.commands import KVCLUSTER
-from tests.campaigns.harness.packages import unpack_debian
-from tests.campaigns.harness.processes import Process, free_port
+from tests.harness import ROOT
+from tests.harness.commands import KVCLUSTER
+from tests.harness.packages import unpack_debian
+from tests.harness.processes import Process, free_port
 
 DEPLOY = ROOT / "deploy"
 VARIABLES = {"$job": "kvcluster", "$instance": ".*", "$__rate_interval": "1m", "$__range": "5m"}

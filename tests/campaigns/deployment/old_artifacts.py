@@ -4,9 +4,9 @@ import sys
 from pathlib import Path
 
 from tests.campaigns.deployment.docker import private_docker
-from tests.campaigns.harness import VERSION, HarnessError
-from tests.campaigns.harness.commands import run
 from tests.campaigns.upgrade.old_release import LAST_RELEASE
+from tests.harness import VERSION, HarnessError
+from tests.harness.commands import run
 
 OLD_IMAGE = f"localhost/kvcluster:{LAST_RELEASE.version}"
 # The output of `kvcluster upgrade status` before and after an upgrade.

@@ -21,9 +21,9 @@ import fsspec
 from kvcluster import Client, LocalCluster, StorageError, admin
 from kvcluster.admin.online_backup import cluster_id
 from tests.campaigns.deployment.artifacts import argument_parser
-from tests.campaigns.harness.commands import KVCLUSTER, capture
-from tests.campaigns.harness.packages import fetch_conda_program
-from tests.campaigns.harness.processes import Process
+from tests.harness.commands import KVCLUSTER, capture
+from tests.harness.packages import fetch_conda_program
+from tests.harness.processes import Process
 
 SEAWEEDFS = "seaweedfs=4.18"
 PORT = 8333

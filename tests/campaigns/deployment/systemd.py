@@ -14,9 +14,9 @@ from pathlib import Path
 from kvcluster.testing.waiting import wait_until
 from tests.campaigns.deployment.artifacts import argument_parser, find_artifact
 from tests.campaigns.deployment.docker import WHEEL_DOCKERFILE, Docker, private_docker
-from tests.campaigns.deployment.guide import Guide
 from tests.campaigns.deployment.old_artifacts import NEW_LEVEL, OLD_LEVEL, old_packages
-from tests.campaigns.harness.failures import FAILURES
+from tests.harness.failures import FAILURES
+from tests.harness.guide import Guide
 
 ARCHIVE = "/var/lib/kvcluster-archive"
 HOST_IMAGE = "localhost/systemd-host"

@@ -7,8 +7,8 @@ from pathlib import Path
 
 from kvcluster.testing.waiting import wait_until
 from tests.campaigns.deployment.docker import Docker
-from tests.campaigns.harness.commands import run
-from tests.campaigns.harness.packages import fetch_conda_program
+from tests.harness.commands import run
+from tests.harness.packages import fetch_conda_program
 
 DOCKER_COMPOSE = "docker-compose=5.5.1"
 

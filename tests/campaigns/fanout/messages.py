@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence, Set
 
-from tests.campaigns.harness.resp import pack
+from tests.harness.resp import pack
 
 CHANNEL = b"news"
 

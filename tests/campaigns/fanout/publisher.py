@@ -13,7 +13,7 @@ from redis.backoff import NoBackoff
 from redis.retry import Retry
 
 from tests.campaigns.fanout.messages import CHANNEL, message
-from tests.campaigns.harness.resp import pack
+from tests.harness.resp import pack
 
 TIMEOUT_SECONDS = 60.0
 _PIPELINE_DEPTH = 200

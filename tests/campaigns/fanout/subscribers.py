@@ -10,7 +10,7 @@ from dataclasses import dataclass
 
 from tests.campaigns.fanout.messages import CHANNEL, END_MARKER, FRAME_BYTES, ViolationError, frame
 from tests.campaigns.fanout.publisher import TIMEOUT_SECONDS
-from tests.campaigns.harness.resp import pack
+from tests.harness.resp import pack
 
 _READ_BYTES = 1 << 16
 _CONFIRMATION = b"*3\r\n$9\r\nsubscribe\r\n$%d\r\n%b\r\n:1\r\n" % (len(CHANNEL), CHANNEL)

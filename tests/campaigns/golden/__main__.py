@@ -15,9 +15,9 @@ from kvcluster.admin.archiver import Archiver
 from kvcluster.admin.encryption import generate_key
 from tests.campaigns.golden import workload
 from tests.campaigns.golden.contents import GOLDEN, connect, hashes, read_contents, run
-from tests.campaigns.harness import VERSION
-from tests.campaigns.harness.pops import held_pops, wait_for_pending_pops
-from tests.campaigns.harness.resp import pack
+from tests.harness import VERSION
+from tests.harness.pops import held_pops, wait_for_pending_pops
+from tests.harness.resp import pack
 from tests.py.support.machine import Machine, stop
 
 OPTIONS = {"wal-segment-bytes": 1 << 20}

@@ -12,7 +12,7 @@ import redis
 
 from kvcluster import LocalCluster, admin
 from kvcluster.native.backup import BackupInfo
-from tests.campaigns.harness import ROOT
+from tests.harness import ROOT
 
 GOLDEN = ROOT / "tests" / "data" / "golden"
 MAX_REPLY_CHARS = 200

@@ -10,7 +10,7 @@ import shlex
 import redis
 
 from tests.campaigns.golden.contents import run
-from tests.campaigns.harness.resp import pack
+from tests.harness.resp import pack
 
 YEAR_2500_MS = 16_725_225_600_000
 CENTURY_SECONDS = 100 * 365 * 86_400

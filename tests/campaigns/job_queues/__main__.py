@@ -15,9 +15,6 @@ import typer
 from kvcluster.cli.help_format import in_range
 from kvcluster.text.tables import table
 from kvcluster.text.wording import format_count
-from tests.campaigns.harness.jobs.ledger import Tally, total_lost
-from tests.campaigns.harness.jobs.libraries import RQ_ONE_QUEUE
-from tests.campaigns.harness.servers import redis_command
 from tests.campaigns.job_queues.chart import Results, plot_jobs
 from tests.campaigns.job_queues.trial import (
     BALANCER_SCENARIOS,
@@ -31,6 +28,9 @@ from tests.campaigns.job_queues.trial import (
     run_trial,
 )
 from tests.campaigns.upgrade.old_release import LAST_RELEASE
+from tests.harness.jobs.ledger import Tally, total_lost
+from tests.harness.jobs.libraries import RQ_ONE_QUEUE
+from tests.harness.servers import redis_command
 
 _BASELINE = "baseline"
 

@@ -12,9 +12,9 @@ from matplotlib.ticker import MaxNLocator
 
 from kvcluster.charts import render
 from kvcluster.text.wording import format_count
-from tests.campaigns.harness.jobs.ledger import Tally, total_lost
-from tests.campaigns.harness.jobs.libraries import BACKLOG, LIBRARIES, RQ_ONE_QUEUE
 from tests.campaigns.job_queues.trial import SCENARIOS, STORES, Trial, Workload
+from tests.harness.jobs.ledger import Tally, total_lost
+from tests.harness.jobs.libraries import BACKLOG, LIBRARIES, RQ_ONE_QUEUE
 
 Results = Mapping[Trial, Mapping[str, Tally]]
 

@@ -13,13 +13,13 @@ from functools import partial
 from pathlib import Path
 
 from kvcluster.native.binaries import BIN_DIR_VARIABLE
-from tests.campaigns.harness import HarnessError
-from tests.campaigns.harness.commands import UNSHARE, python
-from tests.campaigns.harness.jobs import libraries
-from tests.campaigns.harness.jobs.applications import RECONNECT_SECONDS, Applications
-from tests.campaigns.harness.jobs.balancer import Balancer
-from tests.campaigns.harness.jobs.ledger import JOB_SECONDS, Tally
-from tests.campaigns.harness.jobs.stores import (
+from tests.harness import HarnessError
+from tests.harness.commands import UNSHARE, python
+from tests.harness.jobs import libraries
+from tests.harness.jobs.applications import RECONNECT_SECONDS, Applications
+from tests.harness.jobs.balancer import Balancer
+from tests.harness.jobs.ledger import JOB_SECONDS, Tally
+from tests.harness.jobs.stores import (
     ClusterStore,
     RedisStore,
     SingleRedisStore,

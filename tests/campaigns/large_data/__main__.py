@@ -10,12 +10,12 @@ import textwrap
 from contextlib import closing
 from pathlib import Path
 
-from bench.machine import describe_run, is_in_memory
-from tests.campaigns.harness import BUILD, ROOT, HarnessError
-from tests.campaigns.harness.failures import FAILURES
 from tests.campaigns.large_data.containers import Containers
 from tests.campaigns.large_data.report import tables
 from tests.campaigns.large_data.steps import Campaign, Options
+from tests.harness import BUILD, ROOT, HarnessError
+from tests.harness.failures import FAILURES
+from tests.harness.machine import describe_run, is_in_memory
 
 _COMMAND = "./dev large-data-test"
 _PAGE = ROOT / "docs/results/large-data.md"

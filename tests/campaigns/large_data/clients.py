@@ -11,9 +11,9 @@ from typing import Any
 
 import hiredis
 
-from tests.campaigns.harness.resp import Command, Connection
 from tests.campaigns.large_data.model import SCATTER, Model, read_commands
 from tests.campaigns.large_data.report import Step
+from tests.harness.resp import Command, Connection
 
 CLIENTS = 12
 PIPELINE_DEPTH = 16

@@ -8,9 +8,9 @@ from pathlib import Path
 from kvcluster import LocalCluster
 from kvcluster.errors import Timeout
 from kvcluster.testing.waiting import wait_until
-from tests.campaigns.harness import HarnessError
-from tests.campaigns.harness.processes import anonymous_bytes
 from tests.campaigns.large_data.report import Usage
+from tests.harness import HarnessError
+from tests.harness.processes import anonymous_bytes
 
 _CGROUPS = Path("/sys/fs/cgroup")
 

@@ -11,7 +11,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from tests.campaigns.harness.resp import Command
+from tests.harness.resp import Command
 
 VALUE_BYTES = 1000
 SHORT_TTL_SECONDS = 10

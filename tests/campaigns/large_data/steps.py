@@ -12,14 +12,14 @@ from typing import TypeVar
 
 from kvcluster.errors import KvError
 from kvcluster.testing.waiting import wait_until
-from tests.campaigns.harness import HarnessError
-from tests.campaigns.harness.commands import KVCLUSTER
-from tests.campaigns.harness.processes import Process, in_background
-from tests.campaigns.harness.resp import Connection
 from tests.campaigns.large_data.clients import CLIENTS, Clients
 from tests.campaigns.large_data.containers import ContainedCluster, Containers
 from tests.campaigns.large_data.model import VALUE_BYTES, Model
 from tests.campaigns.large_data.report import Step, Usage
+from tests.harness import HarnessError
+from tests.harness.commands import KVCLUSTER
+from tests.harness.processes import Process, in_background
+from tests.harness.resp import Connection
 
 T = TypeVar("T")
 _NODES = 3

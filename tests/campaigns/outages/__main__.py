@@ -13,10 +13,10 @@ import typer
 
 from kvcluster.cli.help_format import in_range
 from kvcluster.text.tables import markdown_table
-from tests.campaigns.harness import HarnessError
-from tests.campaigns.harness.commands import UNSHARE, python
-from tests.campaigns.harness.jobs.stores import process_in
 from tests.campaigns.outages import clients, latency, report, trial
+from tests.harness import HarnessError
+from tests.harness.commands import UNSHARE, python
+from tests.harness.jobs.stores import process_in
 
 _LATENCY = "proxy/latency"
 _TRIALS = [_LATENCY, *(name for columns in report.TABLES.values() for name in columns)]

@@ -1,4 +1,4 @@
-"""Runs the programs of `harness/clients/`, and records when each of them works."""
+"""Runs the programs of `tests/harness/clients/`, and records when each of them works."""
 
 from __future__ import annotations
 
@@ -12,13 +12,13 @@ from contextlib import ExitStack, suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from tests.campaigns.harness import BUILD
-from tests.campaigns.harness.clients import PROGRAMS
-from tests.campaigns.harness.jobs import ledger
-from tests.campaigns.harness.jobs.libraries import Sidekiq, ruby_options
-from tests.campaigns.harness.jobs.stores import PASSWORD, SENTINEL_PORT
-from tests.campaigns.harness.packages import command_for, install_python
-from tests.campaigns.harness.processes import Process
+from tests.harness import BUILD
+from tests.harness.clients import PROGRAMS
+from tests.harness.jobs import ledger
+from tests.harness.jobs.libraries import Sidekiq, ruby_options
+from tests.harness.jobs.stores import PASSWORD, SENTINEL_PORT
+from tests.harness.packages import command_for, install_python
+from tests.harness.processes import Process
 
 JOB_LIBRARIES = ("BullMQ", "Celery", "Sidekiq")
 _POLL_SECONDS = 0.05

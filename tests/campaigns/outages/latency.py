@@ -6,8 +6,8 @@ import csv
 from itertools import product
 from statistics import median
 
-from tests.campaigns.harness.commands import run
-from tests.campaigns.harness.jobs.stores import PASSWORD, SENTINEL_PORT
+from tests.harness.commands import run
+from tests.harness.jobs.stores import PASSWORD, SENTINEL_PORT
 
 HEADINGS = (
     *("Command", "Connections", "Direct (ms)", "Proxy (ms)", "Added (ms)"),

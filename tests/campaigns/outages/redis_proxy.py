@@ -9,8 +9,8 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from tests.campaigns.harness.jobs.balancer import Balancer
-from tests.campaigns.harness.jobs.stores import PASSWORD, REDIS_PORT, SENTINEL_PORT, SERVICE
+from tests.harness.jobs.balancer import Balancer
+from tests.harness.jobs.stores import PASSWORD, REDIS_PORT, SENTINEL_PORT, SERVICE
 
 # The default of redis-ha for min-replicas-max-lag.
 MAX_LAG_SECONDS = 5

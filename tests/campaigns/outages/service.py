@@ -7,9 +7,9 @@ from contextlib import ExitStack
 from functools import partial
 from http.client import HTTPConnection, HTTPException
 
-from tests.campaigns.harness.commands import run
-from tests.campaigns.harness.jobs.stores import HTTP_PORT, NFT, Store
-from tests.campaigns.harness.processes import in_background
+from tests.harness.commands import run
+from tests.harness.jobs.stores import HTTP_PORT, NFT, Store
+from tests.harness.processes import in_background
 
 # The chart's readiness probe has this period and timeout, and this threshold.
 _PROBE_SECONDS = 2

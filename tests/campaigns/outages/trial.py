@@ -16,10 +16,13 @@ from pathlib import Path
 
 from kvcluster.errors import Timeout
 from kvcluster.testing.waiting import wait_until
-from tests.campaigns.harness import HarnessError
-from tests.campaigns.harness.jobs import ledger
-from tests.campaigns.harness.jobs.balancer import Balancer
-from tests.campaigns.harness.jobs.stores import (
+from tests.campaigns.outages import latency, redis_proxy
+from tests.campaigns.outages.clients import Client, Commands, environment, read_outputs
+from tests.campaigns.outages.service import Service
+from tests.harness import HarnessError
+from tests.harness.jobs import ledger
+from tests.harness.jobs.balancer import Balancer
+from tests.harness.jobs.stores import (
     POLL_SECONDS,
     ClusterStore,
     RedisStore,
@@ -28,10 +31,7 @@ from tests.campaigns.harness.jobs.stores import (
     chart_flags,
     wait_for,
 )
-from tests.campaigns.harness.processes import in_background
-from tests.campaigns.outages import latency, redis_proxy
-from tests.campaigns.outages.clients import Client, Commands, environment, read_outputs
-from tests.campaigns.outages.service import Service
+from tests.harness.processes import in_background
 
 LIMIT_SECONDS = 60
 RESULT_FILE = "result.json"

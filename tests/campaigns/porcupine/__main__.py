@@ -16,10 +16,10 @@ from kvcluster.testing.chaos import Kind, generate_plan
 from kvcluster.testing.chaos.faults import Injector
 from kvcluster.testing.chaos.run import NODE_OPTIONS
 from kvcluster.testing.chaos.verdict import Check
-from tests.campaigns.harness import BUILD
-from tests.campaigns.harness.processes import in_background
 from tests.campaigns.porcupine.checker import build_checker, check_history, read_all_keys, report
 from tests.campaigns.porcupine.workload import FORMS, Client, History
+from tests.harness import BUILD
+from tests.harness.processes import in_background
 
 _OUTPUT = BUILD / "porcupine"
 _CLIENTS_PER_NODE = 3

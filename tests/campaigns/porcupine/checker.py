@@ -10,8 +10,8 @@ from pathlib import Path
 
 from kvcluster import LocalCluster
 from kvcluster.testing.chaos.verdict import Check
-from tests.campaigns.harness.packages import tool
 from tests.campaigns.porcupine.workload import Client, History
+from tests.harness.packages import tool
 
 _SOURCES = Path(__file__).resolve().parent
 

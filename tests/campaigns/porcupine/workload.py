@@ -13,7 +13,7 @@ from typing import Any
 
 import hiredis
 
-from tests.campaigns.harness.resp import Connection
+from tests.harness.resp import Connection
 
 FORMS = ("register", "pop", "transaction", "script")
 # The search is exponential in the unknown outcomes of a group, so a group has few calls.

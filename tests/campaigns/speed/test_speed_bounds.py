@@ -9,7 +9,7 @@ from contextlib import contextmanager
 import pytest
 
 from kvcluster import LocalCluster
-from tests.campaigns.harness.processes import in_background
+from tests.harness.processes import in_background
 from tests.py.support.clusters import PatientCluster, failover_after
 from tests.py.support.overload import (
     EXPENSIVE_COMMANDS,

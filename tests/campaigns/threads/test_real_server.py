@@ -12,8 +12,8 @@ from tempfile import TemporaryDirectory
 import pytest
 
 from kvcluster import LocalCluster
-from tests.campaigns.harness import BUILD
-from tests.campaigns.harness.processes import in_background
+from tests.harness import BUILD
+from tests.harness.processes import in_background
 from tests.py.support.clusters import PatientCluster, background_writes
 from tests.py.support.cold_data import SLOW_SCRUB, restart_with_cold_data
 

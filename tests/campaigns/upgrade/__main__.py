@@ -6,14 +6,14 @@ import shutil
 import sys
 
 from kvcluster import LocalCluster
-from tests.campaigns.harness import BUILD
-from tests.campaigns.harness.failures import FAILURES
 from tests.campaigns.porcupine.checker import build_checker, check_history, read_all_keys, report
 from tests.campaigns.upgrade.archive import Archive
 from tests.campaigns.upgrade.level_raise import Ledger
 from tests.campaigns.upgrade.load import TIMEOUT_SECONDS, Load
 from tests.campaigns.upgrade.old_release import EARLIER_RELEASE, LAST_RELEASE
 from tests.campaigns.upgrade.steps import Steps, make_cluster
+from tests.harness import BUILD
+from tests.harness.failures import FAILURES
 
 _OUTPUT = BUILD / "upgrade"
 

@@ -13,9 +13,9 @@ from kvcluster.admin.archive_catalog import Catalog
 from kvcluster.admin.archiver import Archiver
 from tests.campaigns.golden import workload
 from tests.campaigns.golden.contents import connect, expected_contents, read_contents, run
-from tests.campaigns.harness.processes import in_background
 from tests.campaigns.upgrade.level_raise import Ledger
 from tests.campaigns.upgrade.load import TIMEOUT_SECONDS
+from tests.harness.processes import in_background
 
 # The other keys of the load change without a request, by expiry or redelivery.
 _STABLE_KEYS = ("point*", "users:*", "limits:*", "streams:*", "clock:*")

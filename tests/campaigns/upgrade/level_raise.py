@@ -9,8 +9,8 @@ import redis
 from kvcluster import LocalCluster, admin
 from kvcluster.client.replies import mapping
 from kvcluster.testing.waiting import wait_until
-from tests.campaigns.harness.processes import in_background
 from tests.campaigns.upgrade.load import TIMEOUT_SECONDS
+from tests.harness.processes import in_background
 
 _VALUE_BYTES = 1000
 _KEYS_PER_MB = 1000

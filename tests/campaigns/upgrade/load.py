@@ -18,10 +18,10 @@ from hiredis import ReplyError
 
 from kvcluster import LocalCluster, Timeout
 from kvcluster.testing.waiting import wait_until
-from tests.campaigns.harness import HarnessError
-from tests.campaigns.harness.processes import in_background
-from tests.campaigns.harness.resp import Command, Connection
 from tests.campaigns.porcupine.workload import FORMS, NOT_APPLIED, Client, History
+from tests.harness import HarnessError
+from tests.harness.processes import in_background
+from tests.harness.resp import Command, Connection
 
 TIMEOUT_SECONDS = 60
 HOUR_MS = 3_600_000

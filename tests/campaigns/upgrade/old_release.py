@@ -6,9 +6,9 @@ import sys
 from dataclasses import dataclass
 from pathlib import Path
 
-from tests.campaigns.harness import BUILD, ROOT, HarnessError
-from tests.campaigns.harness.commands import capture
-from tests.campaigns.harness.packages import tool
+from tests.harness import BUILD, ROOT, HarnessError
+from tests.harness.commands import capture
+from tests.harness.packages import tool
 
 
 @dataclass(frozen=True)

@@ -15,10 +15,10 @@ from kvcluster.testing.chaos.storage_checks import check_alarms
 from kvcluster.testing.waiting import wait_until
 from tests.campaigns.golden import workload
 from tests.campaigns.golden.contents import connect, expected_contents, read_contents, run
-from tests.campaigns.harness.pops import stalled_worker, wait_for_pending_pops
 from tests.campaigns.upgrade.level_raise import Ledger, raise_and_crash
 from tests.campaigns.upgrade.load import HOUR_MS, TIMEOUT_SECONDS, Load
 from tests.campaigns.upgrade.old_release import EARLIER_RELEASE, LAST_RELEASE
+from tests.harness.pops import stalled_worker, wait_for_pending_pops
 
 _SEGMENT_BYTES = 128 << 10
 _ABSENCE_SECONDS = 3  # Exceeds the election timeout.

@@ -13,8 +13,8 @@ from kvcluster import Corruption, LocalCluster, admin
 from kvcluster.admin.archive import restore_archive
 from kvcluster.admin.archive_catalog import Catalog
 from kvcluster.admin.archiver import Archiver
-from tests.campaigns.harness.commands import capture
-from tests.campaigns.harness.processes import killed_on_exit
+from tests.harness.commands import capture
+from tests.harness.processes import killed_on_exit
 from tests.py.support.clusters import StartCluster
 from tests.py.support.processes import HANG_SECONDS, kvcluster
 

@@ -17,7 +17,7 @@ from kvcluster.admin import archiver as archiver_module
 from kvcluster.admin.archive_catalog import Catalog
 from kvcluster.admin.online_backup import take_backup
 from kvcluster.testing.waiting import wait_until
-from tests.campaigns.harness.processes import in_background
+from tests.harness.processes import in_background
 from tests.py.support.clusters import StartCluster
 from tests.py.support.processes import HANG_SECONDS, kvcluster
 

@@ -17,8 +17,8 @@ from kvcluster.admin.backup import restore_backup, verify_backup
 from kvcluster.client.replies import mapping
 from kvcluster.native.node import Node, StorageSizes
 from kvcluster.process.ports import ReservedPort
-from tests.campaigns.harness.commands import capture
-from tests.campaigns.harness.processes import in_background
+from tests.harness.commands import capture
+from tests.harness.processes import in_background
 from tests.py.support.clusters import PatientCluster, StartCluster
 from tests.py.support.processes import kvcluster
 

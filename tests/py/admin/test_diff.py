@@ -13,7 +13,7 @@ from kvcluster import LocalCluster, admin
 from kvcluster.certificates import Authority
 from kvcluster.errors import Unavailable
 from kvcluster.process.ports import ReservedPort
-from tests.campaigns.harness.servers import redis_server
+from tests.harness.servers import redis_server
 from tests.py.support.processes import kvcluster
 
 FAR = 4_000_000_000_000

@@ -14,7 +14,7 @@ import redis
 
 from kvcluster import Client, Corruption, LocalCluster, StorageError, admin
 from kvcluster.testing import wait_until
-from tests.campaigns.harness.servers import redis_server
+from tests.harness.servers import redis_server
 from tests.py.support.processes import HANG_SECONDS
 
 EXPORT = [sys.executable, "-m", "kvcluster", "export"]

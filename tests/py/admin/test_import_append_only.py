@@ -9,7 +9,7 @@ import pytest
 import redis
 
 from kvcluster import Client, LocalCluster, admin
-from tests.campaigns.harness.servers import redis_server
+from tests.harness.servers import redis_server
 from tests.py.support.redis_files import EMPTY_RDB, MODULE_RDB, resp, rewrite_aof
 
 LIBRARY = "#!lua name=lib\nredis.register_function('one', function() return 1 end)"

@@ -18,8 +18,8 @@ from kvcluster.admin.migration.writer import Batch, BatchWriter, encode
 from kvcluster.cli import progress
 from kvcluster.client.sync import Pipeline
 from kvcluster.errors import StorageError
-from tests.campaigns.harness.commands import KVCLUSTER
-from tests.campaigns.harness.servers import redis_server
+from tests.harness.commands import KVCLUSTER
+from tests.harness.servers import redis_server
 from tests.py.support.clusters import StartCluster
 from tests.py.support.processes import kvcluster
 

@@ -19,8 +19,8 @@ from kvcluster import Client, LocalCluster, admin
 from kvcluster.admin import FollowStatus, ImportFailed, RedisImport, RedisSource
 from kvcluster.certificates import Authority
 from kvcluster.process.ports import ReservedPort
-from tests.campaigns.harness.processes import in_background, killed_on_exit
-from tests.campaigns.harness.servers import redis_server
+from tests.harness.processes import in_background, killed_on_exit
+from tests.harness.servers import redis_server
 from tests.py.support.processes import HANG_SECONDS
 
 

@@ -15,7 +15,7 @@ from kvcluster.cli.app import app
 from kvcluster.native.binaries import find_binary
 from kvcluster.testing.chaos.verdict import check_counters, check_linearizability, check_progress
 from kvcluster.testing.waiting import wait_until
-from tests.campaigns.harness.processes import free_port, killed_on_exit
+from tests.harness.processes import free_port, killed_on_exit
 from tests.py.support.clusters import PatientCluster, StartCluster, background_writes
 from tests.py.support.effort import sized
 from tests.py.support.reconfiguration import reconfigure_under_load

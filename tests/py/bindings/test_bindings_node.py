@@ -23,7 +23,7 @@ from kvcluster.native.state import StateMachine
 from kvcluster.native.wal import Wal
 from kvcluster.process.ports import ReservedPort
 from kvcluster.testing.waiting import wait_until
-from tests.campaigns.harness.commands import capture
+from tests.harness.commands import capture
 from tests.py.support.clusters import ELECTION_TIMEOUT_MS
 from tests.py.support.processes import HANG_SECONDS, forked_child
 

@@ -23,7 +23,7 @@ from kvcluster.native.raft import (
 from kvcluster.native.wal import Wal, WalOptions
 from kvcluster.testing.disk_faults import DiskFaults, Operation
 from kvcluster.testing.waiting import wait_until
-from tests.campaigns.harness.processes import killed_on_exit
+from tests.harness.processes import killed_on_exit
 from tests.py.support.processes import forked_child
 
 SMALL_SEGMENTS = WalOptions(segment_bytes=64 << 10, grow_bytes=4096)

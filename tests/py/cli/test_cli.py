@@ -16,7 +16,7 @@ import pytest
 from kvcluster import Client, LocalCluster
 from kvcluster.cli.background import BackgroundCluster
 from kvcluster.learn.demo.failover import FailoverDemo
-from tests.campaigns.harness.commands import capture
+from tests.harness.commands import capture
 from tests.py.support.clusters import StartCluster
 from tests.py.support.processes import kvcluster
 from tests.py.support.pty_terminal import Terminal

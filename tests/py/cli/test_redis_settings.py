@@ -18,7 +18,7 @@ from kvcluster.cli.redis_server import settings
 from kvcluster.cli.redis_server.settings import ALIASES, FOR_LOADING, REFUSED, TRANSLATED
 from kvcluster.cli.redis_server.syntax import parse_file, parse_options
 from kvcluster.testing.waiting import wait_until
-from tests.campaigns.harness.processes import killed_on_exit
+from tests.harness.processes import killed_on_exit
 
 
 def interpret(command: str, file: str = "") -> settings.Settings:

@@ -25,7 +25,7 @@ from kvcluster.cli import background
 from kvcluster.cli.app import app
 from kvcluster.errors import Corruption
 from kvcluster.native.binaries import find_binary
-from tests.campaigns.harness.servers import redis_server
+from tests.harness.servers import redis_server
 from tests.py.support.processes import kvcluster
 
 KVCLUSTER = [sys.executable, "-m", "kvcluster"]

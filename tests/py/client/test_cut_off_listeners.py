@@ -11,7 +11,7 @@ import pytest
 import kvcluster
 from kvcluster import LocalCluster, Unavailable
 from kvcluster.recipes.asyncio import Lock
-from tests.campaigns.harness.resp import ClosedError, Connection
+from tests.harness.resp import ClosedError, Connection
 from tests.py.support.both_clients import both_clients, maybe_await, using
 from tests.py.support.clusters import StartCluster
 from tests.py.support.outages import ENDLESS

@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 
 from kvcluster import CommandError, LocalCluster
-from tests.campaigns.harness.resp import Connection
+from tests.harness.resp import Connection
 from tests.py.support.both_clients import both_clients, maybe_await, using
 
 

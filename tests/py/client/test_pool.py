@@ -12,7 +12,7 @@ import redis
 from kvcluster import Client, ConnectionPool, LocalCluster
 from kvcluster.asyncio import Client as AsyncClient
 from kvcluster.client.replies import mapping
-from tests.campaigns.harness.commands import capture
+from tests.harness.commands import capture
 
 FORK = """
 import os, sys

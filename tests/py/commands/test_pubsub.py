@@ -9,7 +9,7 @@ import hiredis
 import pytest
 
 from kvcluster import Client, CommandError, LocalCluster
-from tests.campaigns.harness.resp import Connection
+from tests.harness.resp import Connection
 from tests.py.support.clusters import StartCluster, wait_for_peers
 from tests.py.support.outages import start_steady
 from tests.py.support.timing import wait_for_log

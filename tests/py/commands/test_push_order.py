@@ -4,7 +4,7 @@ import pytest
 from redis.cache import CacheConfig
 
 from kvcluster import LocalCluster
-from tests.campaigns.harness.resp import Connection
+from tests.harness.resp import Connection
 
 pytestmark = pytest.mark.usefixtures("data_in_memory")
 

@@ -21,8 +21,8 @@ from redis.retry import Retry
 
 from kvcluster import LocalCluster
 from kvcluster.native.binaries import find_binary
-from tests.campaigns.harness.processes import in_background, killed_on_exit
-from tests.campaigns.harness.resp import Connection
+from tests.harness.processes import in_background, killed_on_exit
+from tests.harness.resp import Connection
 from tests.py.support.clusters import StartCluster
 from tests.py.support.effort import sized
 from tests.py.support.processes import run_tool

@@ -11,9 +11,9 @@ import hiredis
 import pytest
 
 from kvcluster.testing.waiting import wait_until
-from tests.campaigns.harness.differential import replies_match
-from tests.campaigns.harness.resp import Connection
-from tests.campaigns.harness.servers import redis_server
+from tests.harness.differential import replies_match
+from tests.harness.resp import Connection
+from tests.harness.servers import redis_server
 from tests.py.support.clusters import StartCluster
 from tests.py.support.differential_bitmap_hll_geo_sort import (
     COMPUTED_ACL_COMMANDS,

@@ -5,7 +5,7 @@ from collections.abc import Iterator
 import pytest
 
 from kvcluster import LocalCluster
-from tests.campaigns.harness.resp import Connection
+from tests.harness.resp import Connection
 
 Connections = tuple[Connection, Connection]
 READ = "return server.call('get', 'read')"

@@ -8,7 +8,7 @@ import redis
 
 from kvcluster import Client, LocalCluster
 from kvcluster.client.replies import text
-from tests.campaigns.harness.resp import Connection
+from tests.harness.resp import Connection
 from tests.py.support.clusters import StartCluster
 from tests.py.support.timing import cpu_seconds
 

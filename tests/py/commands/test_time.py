@@ -5,7 +5,7 @@ from collections.abc import Iterator
 import pytest
 
 from kvcluster import LocalCluster
-from tests.campaigns.harness.resp import Connection
+from tests.harness.resp import Connection
 
 SCRIPT = "return redis.call('TIME')"
 LIBRARY = f"#!lua name=clock\nredis.register_function('now', function() {SCRIPT} end)"

@@ -12,7 +12,7 @@ from types import UnionType
 import pytest
 
 from kvcluster import native
-from tests.campaigns.harness.commands import capture
+from tests.harness.commands import capture
 from tests.py.support.repository import import_ci_script
 
 RESOURCE_URL = re.compile(r'<(?:script|img|link|iframe)\b[^>]*\b(?:src|href)="([^"]+)"')

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from kvcluster import LocalCluster
-from tests.campaigns.deployment.guide import Guide
+from tests.harness.guide import Guide
 from tests.py.support.clusters import StartCluster, background_writes
 from tests.py.support.docs_sandbox import Sandbox
 from tests.py.support.machine import Machine, stop

@@ -15,7 +15,7 @@ from PIL import Image, ImageSequence
 
 from bench.readme import with_figures
 from kvcluster.process.ports import ReservedPort
-from tests.campaigns.harness.commands import capture
+from tests.harness.commands import capture
 from tests.py.support.docs_sandbox import Sandbox, code_blocks
 
 # Each block is identified by text that no other block contains.

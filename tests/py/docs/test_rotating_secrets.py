@@ -13,7 +13,7 @@ import pytest
 import redis
 
 from kvcluster import LocalCluster
-from tests.campaigns.harness.processes import in_background
+from tests.harness.processes import in_background
 from tests.py.support.clusters import StartCluster
 from tests.py.support.repository import ROOT
 from tests.py.support.timing import wait_for_log

@@ -5,7 +5,7 @@ from contextlib import ExitStack
 import pytest
 
 from kvcluster import LocalCluster, admin
-from tests.campaigns.harness.resp import Connection
+from tests.harness.resp import Connection
 from tests.py.support.clusters import StartCluster
 from tests.py.support.outages import (
     ENDLESS,

@@ -8,7 +8,7 @@ import pytest
 from kvcluster import Client, LocalCluster
 from kvcluster.native.binaries import find_binary
 from kvcluster.process.timeline import leaders_by_term
-from tests.campaigns.harness.commands import capture
+from tests.harness.commands import capture
 from tests.py.support.clusters import StartCluster, failover_after
 from tests.py.support.timing import wait_for_log
 

@@ -9,11 +9,11 @@ from typing import Any
 
 import pytest
 
-from tests.campaigns.harness.commands import UNSHARE
-from tests.campaigns.harness.jobs.ledger import Tally, record, tally
-from tests.campaigns.harness.jobs.libraries import BACKLOG, LIBRARIES, RQ_ONE_QUEUE
 from tests.campaigns.job_queues.chart import plot_jobs
 from tests.campaigns.job_queues.trial import BALANCER_SCENARIOS, SCENARIOS, Trial, Workload
+from tests.harness.commands import UNSHARE
+from tests.harness.jobs.ledger import Tally, record, tally
+from tests.harness.jobs.libraries import BACKLOG, LIBRARIES, RQ_ONE_QUEUE
 from tests.py.support.repository import ROOT
 
 

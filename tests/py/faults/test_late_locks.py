@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from tests.campaigns.harness.resp import Connection
+from tests.harness.resp import Connection
 from tests.py.support.clusters import StartCluster
 from tests.py.support.outages import ENDLESS, cut_all_links, outlast_an_election, start_steady
 from tests.py.support.timing import SHORT_ELECTION_MS

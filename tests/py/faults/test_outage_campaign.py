@@ -5,11 +5,11 @@ from pathlib import Path
 
 import pytest
 
-from tests.campaigns.harness.clients import PROGRAMS
 from tests.campaigns.outages import clients
 from tests.campaigns.outages.clients import History
 from tests.campaigns.outages.report import violations
 from tests.campaigns.outages.trial import Result
+from tests.harness.clients import PROGRAMS
 from tests.py.support.repository import ROOT
 
 

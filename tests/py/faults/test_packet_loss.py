@@ -5,7 +5,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from kvcluster import NodeFailed
-from tests.campaigns.harness.resp import Connection
+from tests.harness.resp import Connection
 from tests.py.support.clusters import StartCluster
 from tests.py.support.outages import (
     ENDLESS,

@@ -7,7 +7,7 @@ from functools import partial
 import pytest
 
 from kvcluster import Client, KvError, LocalCluster
-from tests.campaigns.harness.processes import in_background
+from tests.harness.processes import in_background
 from tests.py.support.processes import HANG_SECONDS
 
 WRITERS = 4

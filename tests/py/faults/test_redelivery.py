@@ -16,7 +16,7 @@ import pytest
 import redis
 
 from kvcluster import LocalCluster, admin
-from tests.campaigns.harness.pops import FILLER, held_pops, stalled_worker, wait_for_pending_pops
+from tests.harness.pops import FILLER, held_pops, stalled_worker, wait_for_pending_pops
 from tests.py.support.clusters import StartCluster
 from tests.py.support.timing import SHORT_ELECTION_MS
 

@@ -12,8 +12,8 @@ from kvcluster import Unavailable
 from kvcluster.asyncio import Client as AsyncClient
 from kvcluster.client.sync import Client
 from kvcluster.native.binaries import find_binary
-from tests.campaigns.harness.commands import capture
-from tests.campaigns.harness.resp import Connection
+from tests.harness.commands import capture
+from tests.harness.resp import Connection
 from tests.py.support.clusters import StartCluster
 from tests.py.support.outages import (
     ENDLESS,

@@ -11,7 +11,7 @@ from kvcluster import Corruption, LocalCluster
 from kvcluster.learn.demo.failover import FailoverDemo
 from kvcluster.learn.gate.week12 import Week12
 from kvcluster.native.binaries import find_binary
-from tests.campaigns.harness.commands import capture
+from tests.harness.commands import capture
 from tests.py.support.clusters import StartCluster
 from tests.py.support.shell_driver import ShellDriver
 from tests.py.support.stored_values import change_last_byte

@@ -13,8 +13,8 @@ from typing import Any
 import pytest
 
 from kvcluster import LocalCluster
-from tests.campaigns.harness.pops import wait_for_pending_pops
-from tests.campaigns.harness.resp import Connection
+from tests.harness.pops import wait_for_pending_pops
+from tests.harness.resp import Connection
 from tests.py.support.clusters import StartCluster
 from tests.py.support.effort import sized
 

@@ -9,8 +9,8 @@ from typing import Any
 import pytest
 
 from kvcluster import LocalCluster
-from tests.campaigns.harness.resp import Connection
-from tests.campaigns.harness.servers import redis_server
+from tests.harness.resp import Connection
+from tests.harness.servers import redis_server
 from tests.py.support.clusters import PatientCluster, StartCluster
 from tests.py.support.http import get
 from tests.py.support.outages import replies_until_closed

@@ -11,7 +11,7 @@ import pytest
 from kvcluster import LocalCluster
 from kvcluster.learn.chat.message import Gap, Message
 from kvcluster.learn.chat.session import Session
-from tests.campaigns.harness.commands import KVCLUSTER, capture
+from tests.harness.commands import KVCLUSTER, capture
 from tests.py.support.clusters import StartCluster
 
 TIMEOUT_SECONDS = 60

@@ -17,7 +17,7 @@ from kvcluster.learn.chat.message import Gap, Message
 from kvcluster.native.binaries import find_binary
 from kvcluster.process.ports import ReservedPort
 from kvcluster.testing.waiting import wait_until
-from tests.campaigns.harness.commands import capture
+from tests.harness.commands import capture
 
 Deliveries = list[Message | Gap]
 SENT = {"100": ["a", "c"], "101": ["b"]}

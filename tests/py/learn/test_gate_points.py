@@ -5,7 +5,7 @@ from pathlib import Path
 
 from kvcluster.learn.demo.script import require
 from kvcluster.learn.gate.points import Gate, Verdict, create_tag
-from tests.campaigns.harness.commands import capture
+from tests.harness.commands import capture
 
 
 def test_gate_continues_after_a_failed_check(tmp_path: Path) -> None:

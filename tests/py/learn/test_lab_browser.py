@@ -16,7 +16,7 @@ from playwright.sync_api import Browser, Locator, Page, expect
 
 from kvcluster import Client, NodeStatus
 from kvcluster.testing.waiting import wait_until
-from tests.campaigns.harness.commands import KVCLUSTER, capture
+from tests.harness.commands import KVCLUSTER, capture
 from tests.py.support.processes import HANG_SECONDS
 from tests.py.support.repository import ROOT
 

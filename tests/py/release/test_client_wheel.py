@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 
 from kvcluster import LocalCluster, __version__
-from tests.campaigns.harness.commands import run
+from tests.harness.commands import run
 
 pytestmark = pytest.mark.full
 

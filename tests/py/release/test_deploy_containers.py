@@ -17,7 +17,7 @@ from kvcluster import LocalCluster
 from kvcluster.native.binaries import find_binary
 from kvcluster.testing import Authority
 from kvcluster.testing.waiting import wait_until
-from tests.campaigns.harness.processes import killed_on_exit
+from tests.harness.processes import killed_on_exit
 
 
 @pytest.fixture(scope="module")

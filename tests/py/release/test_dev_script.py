@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.campaigns.harness.commands import capture
+from tests.harness.commands import capture
 
 
 def run_dev(repository: Path, *arguments: str, cwd: Path) -> subprocess.CompletedProcess[str]:

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.campaigns.harness.commands import capture
+from tests.harness.commands import capture
 from tests.py.support.repository import ROOT
 
 SOURCES = ROOT / "python"

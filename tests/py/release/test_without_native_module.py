@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from kvcluster.native.binaries import BIN_DIR_VARIABLE, find_binary
-from tests.campaigns.harness.commands import capture
+from tests.harness.commands import capture
 
 
 @pytest.fixture

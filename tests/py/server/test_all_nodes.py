@@ -7,7 +7,7 @@ import pytest
 import redis
 
 from kvcluster import LocalCluster
-from tests.campaigns.harness.resp import Connection
+from tests.harness.resp import Connection
 from tests.py.support.clusters import StartCluster, wait_for_peers
 
 LOG_ALL = {"slowlog-log-slower-than": 0, "slowlog-max-len": 10_000}

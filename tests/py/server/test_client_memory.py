@@ -10,7 +10,7 @@ import pytest
 import redis
 
 from kvcluster import LocalCluster
-from tests.campaigns.harness.resp import pack
+from tests.harness.resp import pack
 from tests.py.support.clusters import StartCluster
 from tests.py.support.effort import sized
 

@@ -8,7 +8,7 @@ import pytest
 
 from kvcluster.native.binaries import find_binary
 from kvcluster.testing import Authority
-from tests.campaigns.harness.commands import capture
+from tests.harness.commands import capture
 from tests.py.support.clusters import StartCluster
 
 

@@ -17,8 +17,8 @@ import redis
 
 from kvcluster import LocalCluster
 from kvcluster.testing.disk_faults import Operation
-from tests.campaigns.harness.processes import in_background
-from tests.campaigns.harness.servers import redis_server
+from tests.harness.processes import in_background
+from tests.harness.servers import redis_server
 from tests.py.support.clusters import StartCluster
 
 

@@ -21,7 +21,7 @@ from tests.campaigns.golden.contents import (
     read_contents,
     wait_for_held_pops,
 )
-from tests.campaigns.harness.resp import Connection, pack
+from tests.harness.resp import Connection, pack
 from tests.py.support.clusters import PatientCluster
 from tests.py.support.machine import Machine
 

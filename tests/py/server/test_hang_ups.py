@@ -12,7 +12,7 @@ import pytest
 
 from kvcluster import LocalCluster
 from kvcluster.asyncio import Client as AsyncClient
-from tests.campaigns.harness.resp import ClosedError, Connection, pack
+from tests.harness.resp import ClosedError, Connection, pack
 from tests.py.support.clusters import StartCluster
 from tests.py.support.outages import start_steady
 from tests.py.support.timing import cpu_seconds

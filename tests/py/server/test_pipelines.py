@@ -7,7 +7,7 @@ import pytest
 import redis
 
 from kvcluster import LocalCluster
-from tests.campaigns.harness.resp import pack
+from tests.harness.resp import pack
 from tests.py.support.clusters import PatientCluster
 
 VALUE = b"v" * 1_000_000

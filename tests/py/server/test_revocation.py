@@ -12,7 +12,7 @@ from redis.backoff import NoBackoff
 from redis.retry import Retry
 
 from kvcluster import LocalCluster
-from tests.campaigns.harness.processes import in_background
+from tests.harness.processes import in_background
 from tests.py.support.clusters import StartCluster
 
 pytestmark = pytest.mark.usefixtures("data_in_memory")

@@ -15,7 +15,7 @@ import pytest
 from kvcluster import Client
 from kvcluster.native.binaries import find_binary
 from kvcluster.process.ports import ReservedPort
-from tests.campaigns.harness.processes import killed_on_exit
+from tests.harness.processes import killed_on_exit
 
 NONFATAL_SIGNALS = ["HUP", "USR1", "USR2", "PIPE", "ALRM", "VTALRM", "PROF", "IO", "WINCH", "CONT"]
 

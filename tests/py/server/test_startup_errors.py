@@ -14,8 +14,8 @@ import pytest
 from kvcluster.native.binaries import find_binary
 from kvcluster.process.ports import ReservedPort
 from kvcluster.testing.waiting import wait_until
-from tests.campaigns.harness.commands import capture
-from tests.campaigns.harness.processes import killed_on_exit
+from tests.harness.commands import capture
+from tests.harness.processes import killed_on_exit
 from tests.py.support.clusters import StartCluster
 
 EXIT_USAGE = 2

@@ -25,7 +25,7 @@ from kvcluster.certificates import Authority, Certificate
 from kvcluster.native.binaries import find_binary
 from kvcluster.process.ports import ReservedPort
 from kvcluster.testing.waiting import wait_until
-from tests.campaigns.harness.commands import capture
+from tests.harness.commands import capture
 from tests.py.support.both_clients import both_clients, maybe_await, using
 from tests.py.support.clusters import PatientCluster, StartCluster
 from tests.py.support.effort import sized

@@ -11,7 +11,7 @@ import redis
 from kvcluster import Client, LocalCluster
 from kvcluster.asyncio import Client as AsyncClient
 from kvcluster.learn.demo.measure import measure_failover
-from tests.campaigns.harness.processes import in_background
+from tests.harness.processes import in_background
 
 # The type of the `start_cluster` fixture.
 StartCluster = Callable[..., LocalCluster]

@@ -7,7 +7,7 @@ from typing import Any
 from kvcluster import LocalCluster, NodeFailed
 from kvcluster.testing.guard import Guard
 from kvcluster.testing.namespaces import NamespaceNetwork
-from tests.campaigns.harness.resp import Connection
+from tests.harness.resp import Connection
 from tests.py.support.clusters import StartCluster
 
 # A node acts as if it had restarted after an absence of 2 s, unless its election timeout is longer.

@@ -7,7 +7,7 @@ from contextlib import ExitStack, contextmanager
 import pytest
 
 from kvcluster import LocalCluster
-from tests.campaigns.harness.resp import pack
+from tests.harness.resp import pack
 from tests.py.support.clusters import PatientCluster
 
 Command = tuple[str | bytes | int, ...]

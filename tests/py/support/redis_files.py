@@ -3,7 +3,7 @@
 import redis
 
 from kvcluster.testing.waiting import wait_until
-from tests.campaigns.harness.resp import pack
+from tests.harness.resp import pack
 
 EMPTY_RDB = b"REDIS0009\xff" + bytes(8)  # A checksum of 0 is not verified.
 MODULE_RDB = b"REDIS0009\x07\x03doc\x81" + bytes(8) + b"\x00" + EMPTY_RDB[9:]

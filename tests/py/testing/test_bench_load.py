@@ -14,8 +14,8 @@ from bench import systems
 from bench.experiments.latency import percentiles_ms
 from bench.load import Load, drive, gets, saturate, sets
 from bench.options import Options
-from tests.campaigns.harness import HarnessError
-from tests.campaigns.harness.resp import Connection
+from tests.harness import HarnessError
+from tests.harness.resp import Connection
 
 OK, VALUE = b"+OK\r\n", b"$1\r\nv\r\n"
 

@@ -7,9 +7,9 @@ from typing import Any
 import pytest
 
 from kvcluster import LocalCluster
-from tests.campaigns.harness.resp import Connection
 from tests.campaigns.large_data.model import SHORT_TTL_SECONDS, Model, key_name, read_commands
 from tests.campaigns.large_data.report import Step
+from tests.harness.resp import Connection
 
 # The keys that are divisible by 3 have a long TTL.
 KEYS = {"string": 2, "string-ttl": 3, "hash": 16, "hash-ttl": 36, "zset": 19, "zset-ttl": 18}

@@ -7,7 +7,7 @@ import redis
 
 from kvcluster.testing.waiting import wait_until
 from tests.campaigns.compatibility.balanced.rounds import TIMEOUT_SECONDS, URL, rounds
-from tests.campaigns.harness.processes import Process
+from tests.harness.processes import Process
 
 WORKERS = ["a@test", "b@test"]
 TASKS = 20

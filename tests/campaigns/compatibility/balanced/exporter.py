@@ -14,7 +14,7 @@ import redis
 from kvcluster.process.ports import ReservedPort
 from kvcluster.testing.waiting import wait_until
 from tests.campaigns.compatibility.balanced.rounds import NODES, PORT, TIMEOUT_SECONDS, URL, rounds
-from tests.campaigns.harness.processes import Process
+from tests.harness.processes import Process
 
 EXPORTER = Path(sys.argv[2])
 DASHBOARD = EXPORTER.parent / "contrib" / "grafana_prometheus_redis_dashboard.json"

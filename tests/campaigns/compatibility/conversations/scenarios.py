@@ -14,9 +14,9 @@ from tests.campaigns.compatibility.checks import CheckError
 from tests.campaigns.compatibility.conversations.conversation import Conversation, Framework
 from tests.campaigns.compatibility.load_balancer import haproxy
 from tests.campaigns.compatibility.outcomes import outcome_line
-from tests.campaigns.harness.failures import FAILURES
-from tests.campaigns.harness.processes import in_background
-from tests.campaigns.harness.servers import local_cluster
+from tests.harness.failures import FAILURES
+from tests.harness.processes import in_background
+from tests.harness.servers import local_cluster
 
 _CONVERSATIONS = 3  # One for each node.
 _KILLS = 5

@@ -19,8 +19,8 @@ from tests.campaigns.deployment.old_artifacts import OLD_IMAGE, old_image
 from tests.campaigns.deployment.redis_image.project import EXAMPLE
 from tests.campaigns.deployment.redis_image.starts import REDIS_DOCKERFILE, REDIS_IMAGE
 from tests.campaigns.deployment.s3 import PORT, SEAWEEDFS
-from tests.campaigns.harness.failures import FAILURES
-from tests.campaigns.harness.packages import (
+from tests.harness.failures import FAILURES
+from tests.harness.packages import (
     fetch_conda_program,
     install_conda,
     install_python,

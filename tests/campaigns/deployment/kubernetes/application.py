@@ -5,9 +5,9 @@ import sys
 from pathlib import Path
 
 from tests.campaigns.deployment.artifacts import IMAGE
-from tests.campaigns.deployment.guide import Guide
 from tests.campaigns.deployment.kubernetes.cluster import CONTROL_ADDRESS, Kubernetes
 from tests.campaigns.deployment.kubernetes.release import CHART, SMALL_HOSTS, Release, eventually
+from tests.harness.guide import Guide
 
 PARENT = Path(__file__).with_name("shop")
 OLD_JOBS = {f"old-{number}" for number in range(20)}

@@ -4,11 +4,11 @@ from datetime import UTC, datetime
 
 import pytest
 
-from tests.campaigns.deployment.guide import Guide
 from tests.campaigns.deployment.kubernetes import proxy
 from tests.campaigns.deployment.kubernetes.load import MAX_GAP_SECONDS, WRITERS, Load, under_load
 from tests.campaigns.deployment.kubernetes.release import Release, eventually
-from tests.campaigns.harness import CommandError
+from tests.harness import CommandError
+from tests.harness.guide import Guide
 
 _RUNBOOK = Guide("docs/runbooks/kubernetes.md")
 

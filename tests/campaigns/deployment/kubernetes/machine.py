@@ -6,8 +6,8 @@ from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
-from tests.campaigns.harness import HarnessError
-from tests.campaigns.harness.commands import run
+from tests.harness import HarnessError
+from tests.harness.commands import run
 
 CGROUPS = Path("/sys/fs/cgroup")
 NAMESPACES = ("--pid", "--mount", "--net", "--uts", "--cgroup")

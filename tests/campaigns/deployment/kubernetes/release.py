@@ -5,8 +5,8 @@ from pathlib import Path
 
 from kvcluster.testing.waiting import wait_until
 from tests.campaigns.deployment.kubernetes.cluster import Kubernetes
-from tests.campaigns.harness import ROOT, CommandError
 from tests.campaigns.upgrade.old_release import LAST_RELEASE
+from tests.harness import ROOT, CommandError
 
 CHART = ROOT / "deploy" / "helm" / "kvcluster"
 VALUES = Path(__file__).with_name("values.yaml")

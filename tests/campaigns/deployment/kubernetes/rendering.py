@@ -9,7 +9,7 @@ import yaml
 from tests.campaigns.deployment.artifacts import IMAGE
 from tests.campaigns.deployment.kubernetes.release import CHART, VALUES, Release, old_chart
 from tests.campaigns.deployment.old_artifacts import OLD_IMAGE
-from tests.campaigns.harness import CommandError
+from tests.harness import CommandError
 
 DIGEST = f"sha256:{'1' * 64}"
 REMOTE_DIGEST = f"sha256:{'2' * 64}"

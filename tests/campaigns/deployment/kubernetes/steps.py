@@ -16,8 +16,8 @@ from tests.campaigns.deployment.kubernetes.release import (
     old_chart,
 )
 from tests.campaigns.deployment.old_artifacts import NEW_LEVEL, OLD_IMAGE, OLD_LEVEL
-from tests.campaigns.harness import VERSION, CommandError
 from tests.campaigns.upgrade.old_release import LAST_RELEASE
+from tests.harness import VERSION, CommandError
 
 ARCHIVE = "s3://bucket/production/kvcluster-archive"
 

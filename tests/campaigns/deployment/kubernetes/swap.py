@@ -5,10 +5,10 @@ import json
 import yaml
 
 from tests.campaigns.deployment.artifacts import IMAGE
-from tests.campaigns.deployment.guide import Guide
 from tests.campaigns.deployment.kubernetes.cluster import CLAIM, Kubernetes
 from tests.campaigns.deployment.kubernetes.release import Release, eventually
 from tests.campaigns.deployment.redis_image.starts import REDIS_IMAGE
+from tests.harness.guide import Guide
 
 RESTRICTED = {
     "runAsNonRoot": True,

@@ -22,9 +22,9 @@ from tests.campaigns.deployment.redis_image.project import (
 )
 from tests.campaigns.deployment.soak.usage import measure
 from tests.campaigns.deployment.terminal import Terminal, install_compose
-from tests.campaigns.harness import BUILD
-from tests.campaigns.harness.commands import python
-from tests.campaigns.harness.processes import Process
+from tests.harness import BUILD
+from tests.harness.commands import python
+from tests.harness.processes import Process
 
 SAMPLE_SECONDS = 60
 TROUBLE = re.compile(r"\b(warn|warning|error|critical|election|elected)\b", re.IGNORECASE)

@@ -20,8 +20,8 @@ import redis
 from redis.backoff import NoBackoff
 from redis.retry import Retry
 
-from tests.campaigns.harness.commands import python
-from tests.campaigns.harness.processes import Process, in_background
+from tests.harness.commands import python
+from tests.harness.processes import Process, in_background
 
 URLS = os.environ["REDIS_URLS"].split(",")
 USERS = 10_000

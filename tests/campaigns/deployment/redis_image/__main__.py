@@ -6,7 +6,6 @@ from pathlib import Path
 
 from tests.campaigns.deployment.artifacts import argument_parser, find_artifact
 from tests.campaigns.deployment.docker import private_docker
-from tests.campaigns.deployment.guide import Guide
 from tests.campaigns.deployment.old_artifacts import old_image
 from tests.campaigns.deployment.redis_image.listeners import LISTENERS
 from tests.campaigns.deployment.redis_image.mistakes import MISTAKES
@@ -20,7 +19,8 @@ from tests.campaigns.deployment.redis_image.starts import (
 )
 from tests.campaigns.deployment.redis_image.upgrades import UPGRADES
 from tests.campaigns.deployment.terminal import Terminal, install_compose
-from tests.campaigns.harness.packages import NPM_INSTALL, tool
+from tests.harness.guide import Guide
+from tests.harness.packages import NPM_INSTALL, tool
 
 
 def starts(app: Project) -> None:

@@ -6,7 +6,6 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from tests.campaigns.deployment.artifacts import IMAGE
-from tests.campaigns.deployment.guide import Guide
 from tests.campaigns.deployment.redis_image.project import (
     CLI,
     IN_NETWORK,
@@ -17,6 +16,7 @@ from tests.campaigns.deployment.redis_image.project import (
     Project,
 )
 from tests.campaigns.deployment.redis_image.starts import REDIS_IMAGE
+from tests.harness.guide import Guide
 
 SWAP = "Swap the image"
 GO_BACK = "Go back from three nodes"

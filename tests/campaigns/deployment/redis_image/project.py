@@ -1,10 +1,10 @@
 """The guide's Compose project, and a separate Redis that holds the expected data."""
 
 from tests.campaigns.deployment.artifacts import IMAGE
-from tests.campaigns.deployment.guide import Guide
 from tests.campaigns.deployment.redis_image.starts import REDIS_IMAGE
 from tests.campaigns.deployment.terminal import Terminal
-from tests.campaigns.harness import ROOT
+from tests.harness import ROOT
+from tests.harness.guide import Guide
 
 EXAMPLE = ROOT / "deploy/docker/redis"
 ONE_NODE, THREE_NODES = "compose.yaml", "three-nodes.yaml"

@@ -18,8 +18,8 @@ from tests.campaigns.deployment.redis_image.project import (
     THREE_NODES,
     Project,
 )
-from tests.campaigns.harness import ROOT
 from tests.campaigns.upgrade.old_release import LAST_RELEASE
+from tests.harness import ROOT
 
 UPGRADE = "Upgrade"
 

@@ -15,8 +15,8 @@ import typer
 
 from kvcluster.cli.help_format import in_range
 from tests.campaigns.deployment.soak.run import run_soak
-from tests.campaigns.harness.commands import UNSHARE
-from tests.campaigns.harness.failures import FAILURES
+from tests.harness.commands import UNSHARE
+from tests.harness.failures import FAILURES
 
 
 def main(

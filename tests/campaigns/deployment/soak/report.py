@@ -9,7 +9,7 @@ from itertools import product
 from kvcluster.text.tables import table
 from kvcluster.text.wording import by_node, format_count
 from tests.campaigns.deployment.soak.usage import RESOURCES, Sample
-from tests.campaigns.harness.jobs.ledger import Tally
+from tests.harness.jobs.ledger import Tally
 
 _MAX_GROWTH = 1.5
 _MAX_LISTED_JOBS = 20

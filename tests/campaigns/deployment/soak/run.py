@@ -15,9 +15,9 @@ from pathlib import Path
 from kvcluster.text.wording import nodes
 from tests.campaigns.deployment.soak.report import Report
 from tests.campaigns.deployment.soak.usage import sampling
-from tests.campaigns.harness import HarnessError
-from tests.campaigns.harness.jobs.applications import RECONNECT_SECONDS, Applications
-from tests.campaigns.harness.jobs.stores import ClusterStore, wait_for
+from tests.harness import HarnessError
+from tests.harness.jobs.applications import RECONNECT_SECONDS, Applications
+from tests.harness.jobs.stores import ClusterStore, wait_for
 
 # A restart would hide a leak, so this node is only paused and partitioned.
 SURVIVOR = 1

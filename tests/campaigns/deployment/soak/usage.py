@@ -9,7 +9,7 @@ from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
 
-from tests.campaigns.harness.processes import Process, anonymous_bytes, in_background
+from tests.harness.processes import Process, anonymous_bytes, in_background
 
 RESOURCES = ("memory (KiB)", "disk (KiB)", "file descriptors")
 _INTERVAL_SECONDS = 0.5

@@ -11,11 +11,11 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from tests.campaigns.deployment.artifacts import IMAGE, argument_parser, find_artifact
-from tests.campaigns.deployment.guide import Guide
 from tests.campaigns.deployment.redis_image.project import CLI, EXAMPLE, PASSWORD, WRITES
 from tests.campaigns.deployment.terminal import Terminal
 from tests.campaigns.deployment.three_hosts.application import Application
 from tests.campaigns.deployment.three_hosts.network import Network, address, name, new_network
+from tests.harness.guide import Guide
 
 GROW, LEAVE = "Grow to three hosts", "If the first host is not one of the three"
 BACKUPS, RESTORE, RESTART = "Schedule backups", "Restore a backup", "Restart a node"

@@ -7,7 +7,7 @@ from pathlib import Path
 
 from tests.campaigns.deployment.docker import private_docker
 from tests.campaigns.deployment.terminal import Terminal, install_compose
-from tests.campaigns.harness.processes import Process
+from tests.harness.processes import Process
 
 HOSTS = (1, 2, 3, 4)
 NAME_SERVER = 9

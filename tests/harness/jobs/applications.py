@@ -13,11 +13,11 @@ from pathlib import Path
 from typing import TypeVar
 
 from kvcluster.cli.polling import poll
-from tests.campaigns.harness.commands import python
-from tests.campaigns.harness.jobs import libraries
-from tests.campaigns.harness.jobs.ledger import Tally, tally, total_lost
-from tests.campaigns.harness.jobs.stores import POLL_SECONDS, Store, process_in, wait_for
-from tests.campaigns.harness.processes import Process, in_background
+from tests.harness.commands import python
+from tests.harness.jobs import libraries
+from tests.harness.jobs.ledger import Tally, tally, total_lost
+from tests.harness.jobs.stores import POLL_SECONDS, Store, process_in, wait_for
+from tests.harness.processes import Process, in_background
 
 T = TypeVar("T")
 # Time for workers to reconnect, so that they are busy at the next fault.

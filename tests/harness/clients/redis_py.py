@@ -7,7 +7,7 @@ from typing import Any
 import redis
 
 from kvcluster.testing.waiting import wait_until
-from tests.campaigns.harness.clients.settings import ROLE, SENTINELS, TIMEOUTS, URL, write_each_line
+from tests.harness.clients.settings import ROLE, SENTINELS, TIMEOUTS, URL, write_each_line
 
 
 def connect(**options: Any) -> Any:

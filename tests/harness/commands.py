@@ -10,7 +10,7 @@ import sys
 from collections.abc import Mapping
 from pathlib import Path
 
-from tests.campaigns.harness import ROOT, CommandError, HarnessError
+from tests.harness import ROOT, CommandError, HarnessError
 
 KVCLUSTER = (sys.executable, "-m", "kvcluster")
 # Command prefix that lets a program configure its own network without root privileges.

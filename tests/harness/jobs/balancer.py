@@ -6,9 +6,9 @@ from contextlib import ExitStack, suppress
 
 import redis
 
-from tests.campaigns.harness.commands import KVCLUSTER, run
-from tests.campaigns.harness.jobs.stores import PASSWORD, SENTINEL_PORT, Store, wait_for
-from tests.campaigns.harness.processes import Process
+from tests.harness.commands import KVCLUSTER, run
+from tests.harness.jobs.stores import PASSWORD, SENTINEL_PORT, Store, wait_for
+from tests.harness.processes import Process
 
 
 class Balancer:

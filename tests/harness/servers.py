@@ -14,9 +14,9 @@ from pathlib import Path
 from kvcluster import LocalCluster
 from kvcluster.testing.waiting import WAIT_SECONDS, wait_until
 from kvcluster.text.wording import nodes
-from tests.campaigns.harness import HarnessError
-from tests.campaigns.harness.commands import run
-from tests.campaigns.harness.processes import Process, free_port
+from tests.harness import HarnessError
+from tests.harness.commands import run
+from tests.harness.processes import Process, free_port
 
 
 @dataclass(frozen=True)

@@ -1,7 +1,7 @@
 """The errors with which a check of a campaign fails."""
 
 from kvcluster.errors import NodeFailed, Timeout
-from tests.campaigns.harness import HarnessError
+from tests.harness import HarnessError
 
 # A wait raises the last two.
 FAILURES = (HarnessError, NodeFailed, Timeout)

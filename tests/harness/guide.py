@@ -4,7 +4,7 @@ import re
 import textwrap
 from collections import defaultdict
 
-from tests.campaigns.harness import ROOT
+from tests.harness import ROOT
 
 _PARTS = re.compile(r"^#+ ([^\n]+)|^(\d+)\. |^ *```\w*\n(.*?)^ *```$", re.MULTILINE | re.DOTALL)
 

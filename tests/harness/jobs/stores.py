@@ -20,10 +20,10 @@ from kvcluster.native.binaries import find_binary
 from kvcluster.testing.guard import Guard
 from kvcluster.testing.namespaces import NamespaceNetwork
 from kvcluster.testing.waiting import wait_until
-from tests.campaigns.harness import ROOT, HarnessError
-from tests.campaigns.harness.commands import run
-from tests.campaigns.harness.processes import Process
-from tests.campaigns.harness.servers import redis_command
+from tests.harness import ROOT, HarnessError
+from tests.harness.commands import run
+from tests.harness.processes import Process
+from tests.harness.servers import redis_command
 
 SERVICE = "mymaster"
 SENTINEL_PORT = 26379

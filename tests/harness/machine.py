@@ -10,7 +10,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 from kvcluster.native.binaries import find_binary
-from tests.campaigns.harness.commands import run
+from tests.harness.commands import run
 
 # Syncs are free on these file systems.
 _MEMORY_FILE_SYSTEMS = {"tmpfs", "ramfs"}

@@ -1,7 +1,7 @@
 import celery
 
-from tests.campaigns.harness.clients.settings import ROLE, SENTINELS, TIMEOUTS, URL, write_each_line
-from tests.campaigns.harness.jobs.ledger import record
+from tests.harness.clients.settings import ROLE, SENTINELS, TIMEOUTS, URL, write_each_line
+from tests.harness.jobs.ledger import record
 
 urls = [f"sentinel://:{URL.password}@{host}:{port}" for host, port in SENTINELS]
 app = celery.Celery(broker=";".join(urls) or URL.geturl())

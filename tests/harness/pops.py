@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 
 from kvcluster import LocalCluster
-from tests.campaigns.harness.resp import pack
+from tests.harness.resp import pack
 
 _RECEIVE_BUFFER_BYTES = 4096
 # Twice Linux's default limit for a send buffer, so that the node cannot write the next reply.

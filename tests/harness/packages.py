@@ -6,8 +6,12 @@ import tempfile
 from functools import cache
 from pathlib import Path
 
-from tests.campaigns.harness import BUILD, HarnessError
-from tests.campaigns.harness.commands import python, run
+from tests.harness import BUILD, HarnessError
+from tests.harness.commands import python, run
+
+# The current servers, as packages of conda-forge.
+REDIS = "redis-server=8.8.0"
+VALKEY = "valkey-server=9.1.0"
 
 NODE_DIR = BUILD / "campaigns" / "node"
 NPM_INSTALL = ("install", "--no-package-lock", "--ignore-scripts", "--no-audit", "--no-fund")

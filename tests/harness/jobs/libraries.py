@@ -3,7 +3,7 @@
 Given several hosts, a library finds the primary through the Sentinel protocol. Given one host, it
 connects to that host directly.
 
-`python -m tests.campaigns.harness.jobs.libraries LIBRARY HOST...` runs a worker.
+`python -m tests.harness.jobs.libraries LIBRARY HOST...` runs a worker.
 """
 
 from __future__ import annotations
@@ -33,8 +33,8 @@ from redis.backoff import ConstantBackoff
 from redis.sentinel import SentinelManagedConnection
 from taskiq.exceptions import SendTaskError
 
-from tests.campaigns.harness.jobs.ledger import record
-from tests.campaigns.harness.jobs.stores import PASSWORD, SENTINEL_PORT, SERVICE
+from tests.harness.jobs.ledger import record
+from tests.harness.jobs.stores import PASSWORD, SENTINEL_PORT, SERVICE
 
 # Raised by `enqueue` when a job is not acknowledged.
 ERRORS = (redis.RedisError, OperationalError, SendTaskError)
