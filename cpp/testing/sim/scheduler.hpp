@@ -109,9 +109,12 @@ class Scheduler {
     std::pop_heap(heap_.begin(), heap_.end(), Later{});
     const Event event = heap_.back();
     heap_.pop_back();
-    advance_to(event.at);  // a long request may have moved the clock past the event
+    advance_to(event.at);
+    lateness_ = now_ - event.at;
     return event;
   }
+  // Returns how late the current event is. Long requests on any node delay all events.
+  [[nodiscard]] Duration lateness() const { return lateness_; }
   void advance_to(Instant when) { now_ = std::max(now_, when); }
   [[nodiscard]] std::uint64_t scheduled_count() const { return scheduled_count_; }
 
@@ -122,6 +125,7 @@ class Scheduler {
     }
   };
   Instant now_{std::chrono::seconds(1)};
+  Duration lateness_{};
   std::uint64_t scheduled_count_ = 0;
   std::vector<Event> heap_;
   Pool<std::function<void()>> calls_;

@@ -17,9 +17,10 @@ Duration time_unavailable(const RespClient& client, Instant begin) {
   return since ? client.host().running_since(std::max(begin, *since)) : Duration{};
 }
 
-void check_not_kept(const RespClient& client, Instant connected_at) {
+void check_not_kept(const RespClient& client, Instant connected_at, Duration lateness) {
   const Duration time = time_unavailable(client, connected_at);
-  if (time <= std::chrono::seconds(2)) return;
+  // The simulator delivers both the connection and its end that late.
+  if (time <= std::chrono::seconds(2) + 2 * lateness) return;
   client.report(Check::kAvailability,
                 fmt::format("still connected to a node that has been unable to serve for {} ms",
                             time.count() / 1000));
@@ -44,7 +45,7 @@ Task RespWorkloads::probe_node(RespClient& client) {
       Response response;
       while (!response.reply && client.is_open()) {
         response = co_await client.listen(kSampleInterval);
-        check_not_kept(client, connected_at);
+        check_not_kept(client, connected_at, world_.scheduler.lateness());
       }
       if (command[0] != "PING") {
         if (response.is_error("LOADING") || response.is_error("TRYAGAIN"))
@@ -69,7 +70,7 @@ Task RespWorkloads::stay_connected(RespClient& client, Host& host) {
     if (!is_idle) client.send("BLPOP", "empty", 0);
     while (client.is_open() && now() - connected_at < std::chrono::seconds(20)) {
       co_await client.listen(kSampleInterval);
-      check_not_kept(client, connected_at);
+      check_not_kept(client, connected_at, world_.scheduler.lateness());
     }
     if (!is_idle || client.is_open() || client.stream()->has_exited()) continue;
     // A node that its leader does not hear counts as having no leader.
