@@ -14,7 +14,7 @@
 #include "kv/machine/dry_run.hpp"
 #include "kv/machine/state_machine.hpp"
 #include "kv/table/map_table.hpp"
-#include "replica/apply_entry.hpp"
+#include "replica/apply/apply_entry.hpp"
 #include "replica/genesis.hpp"
 #include "script/lua_engine.hpp"
 #include "server/clock.hpp"

@@ -175,7 +175,7 @@ class NodeView {
 
 // Returns true if the node cannot serve, and fails commands without waiting.
 [[nodiscard]] inline bool is_unavailable(const NodeView& view) {
-  return !accepts_commands(view.phase()) || view.now() >= view.service().outage_deadline();
+  return !accepts_commands(view.phase()) || view.now() >= view.service().unavailable_from();
 }
 
 // Returns a feature level that all members support.

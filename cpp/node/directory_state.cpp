@@ -7,7 +7,7 @@
 
 #include "kv/codec/command_entry.hpp"
 #include "kv/commands/describe_entry.hpp"
-#include "replica/apply_entry.hpp"
+#include "replica/apply/apply_entry.hpp"
 #include "replica/genesis.hpp"
 #include "storage/checkpoint/current.hpp"
 #include "storage/directory/repair_marker.hpp"

@@ -17,7 +17,7 @@
 #include "kv/codec/command_entry.hpp"
 #include "kv/commands/describe_entry.hpp"
 #include "kv/machine/state_machine.hpp"
-#include "replica/log_frames.hpp"
+#include "replica/apply/log_frames.hpp"
 #include "storage/checkpoint/checkpoint.hpp"
 #include "storage/directory/data_directory.hpp"
 #include "storage/snapshot/snapshot_reader.hpp"
@@ -56,11 +56,11 @@ class DirectoryState {
     Index index{std::numeric_limits<std::uint64_t>::max()};
     WallMillis wall = std::numeric_limits<WallMillis>::max();
   };
-  // Applies archived entries (replica/log_frames.hpp), skipping those already applied. The input
-  // may be split into chunks of any size. Returns false once `limit` is reached. Large replays
-  // spill to the checkpoint, so the directory must be a scratch copy.
-  // Errors: kCorruption if an entry is corrupt or missing, or the history checksum does not match;
-  // kVersionMismatch for an unsupported feature level; kIo; kDiskFull.
+  // Applies archived entries (replica/apply/log_frames.hpp), skipping those already applied. The
+  // input may be split into chunks of any size. Returns false once `limit` is reached. Large
+  // replays spill to the checkpoint, so the directory must be a scratch copy. Errors: kCorruption
+  // if an entry is corrupt or missing, or the history checksum does not match; kVersionMismatch for
+  // an unsupported feature level; kIo; kDiskFull.
   [[nodiscard]] Result<bool> replay(BytesView frames, const ReplayLimit& limit);
   [[nodiscard]] Index applied() const { return state_->applied(); }
   // The state at applied(). Errors: kCorruption if an entry could not be applied.

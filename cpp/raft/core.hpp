@@ -155,7 +155,7 @@ class Core {
   [[nodiscard]] Index last_index() const;
   [[nodiscard]] bool is_receiving_snapshot() const;
   // Returns true if entries have waited for their commit for Config::disk_stall_timeout.
-  [[nodiscard]] bool is_stuck() const;
+  [[nodiscard]] bool cannot_commit() const;
   // The last entry that is synced to the local disk. The commit index may be higher.
   [[nodiscard]] Index durable_index() const;
   // The newest entry that is known to be committed.

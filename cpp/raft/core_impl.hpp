@@ -267,7 +267,7 @@ struct Core::Impl {
   // (4.2.3).
   [[nodiscard]] bool has_active_leader() const;
   void track_commit_progress(Index commit_before);
-  [[nodiscard]] bool leader_is_stuck() const;
+  [[nodiscard]] bool leader_cannot_commit() const;
   [[nodiscard]] bool may_campaign() const;
   // Config::disk_stall_timeout, extended while the log has many pending bytes.
   [[nodiscard]] Duration stall_timeout() const;

@@ -45,7 +45,7 @@ void Core::Impl::on_leader_contact(NodeId from) {
 }
 
 void Core::Impl::postpone_election() {
-  if (leader_is_stuck()) return;
+  if (leader_cannot_commit()) return;
   last_heard = now;
   election_deadline = std::max(now, leader_busy_until) + election_timeout;
   std::get<Follower>(state).leader_lost = false;
@@ -78,11 +78,11 @@ void Core::Impl::track_commit_progress(Index commit_before) {
 // stalled, and other followers are reachable only from this voter. Heartbeats from such a leader do
 // not reset the election timer. This cannot depose a working leader, because voters that see
 // commits reject the pre-vote.
-bool Core::Impl::leader_is_stuck() const {
+bool Core::Impl::leader_cannot_commit() const {
   return uncommitted_since && now - *uncommitted_since >= stall_timeout();
 }
 
-bool Core::is_stuck() const { return impl_->leader_is_stuck(); }
+bool Core::cannot_commit() const { return impl_->leader_cannot_commit(); }
 
 bool Core::Impl::may_campaign() const {
   return is_voter(config.self) && !repair_floor && !disk_stalled();

@@ -4,8 +4,8 @@
 // With each reply to the leader, a voter promises not to vote or campaign for its minimum election
 // timeout. The voter measures the promise from when it received the message, and the leader from
 // when it sent the message, which is no later. No newer leader can therefore exist while the leader
-// holds unexpired promises from a quorum. Voters make no new promises to a stuck leader
-// (election.cpp).
+// holds unexpired promises from a quorum. Voters make no new promises to a leader that cannot
+// commit (election.cpp).
 //
 // Every path that takes part in an election checks has_lease_promise():
 //
@@ -34,7 +34,8 @@ Instant Core::Impl::promised_until() const {
 }
 
 Duration Core::Impl::lease_promise() const {
-  return config.lease_reads && !leader_is_stuck() ? config.election_timeout_min : Duration::zero();
+  return config.lease_reads && !leader_cannot_commit() ? config.election_timeout_min
+                                                       : Duration::zero();
 }
 
 void Core::Impl::open_lease_round() {

@@ -10,7 +10,7 @@ namespace kvcluster::raft {
 
 void Core::Impl::receive(NodeId from, AppendEntries& request) {
   if (!is_well_formed(request, term)) return;
-  // A leader with a higher commit index is not stuck. This node is only lagging, and may need a
+  // A leader with a higher commit index can commit. This node is only lagging, and may need a
   // snapshot before its own commit index can advance.
   if (uncommitted_since && request.commit_index > commit_index) uncommitted_since = now;
   on_leader_contact(from);

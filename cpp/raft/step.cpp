@@ -154,7 +154,7 @@ void Core::Impl::on(PeerBusy event) {
           std::min(now, *uncommitted_since + std::min(event.elapsed, now - last_heard));
     postpone_election();
     leader_busy_until = std::max(leader_busy_until, now + std::min(event.elapsed, stall_timeout()));
-    if (!leader_is_stuck()) election_deadline = now + stall_timeout() + election_timeout;
+    if (!leader_cannot_commit()) election_deadline = now + stall_timeout() + election_timeout;
   }
 }
 

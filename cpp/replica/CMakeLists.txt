@@ -1,8 +1,38 @@
 kv_layer(replica
-  SOURCES abandoned_pops.cpp absence_tracker.cpp applier.cpp apply_entry.cpp writes/dry_run_queue.cpp bootstrap.cpp change_ring.cpp clock/cluster_clock.cpp writes/data_quota.cpp
-          writes/evictor.cpp writes/forwarder.cpp genesis.cpp health.cpp log_frames.cpp outbox.cpp
-          writes/pending_writes.cpp writes/proposer.cpp clock/purge_schedule.cpp replica.cpp
-          read_index.cpp request_batch.cpp writes/responder.cpp divergence_check.cpp writes/router.cpp sequencer.cpp
-          clock/timekeeper.cpp receive.cpp rehearser.cpp service_state.cpp
+  SOURCES
+    absence/abandoned_pops.cpp
+    absence/member_absences.cpp
+    absence/own_absence.cpp
+    apply/applier.cpp
+    apply/apply_entry.cpp
+    apply/divergence_check.cpp
+    apply/log_frames.cpp
+    bootstrap.cpp
+    change_ring.cpp
+    clock/cluster_clock.cpp
+    clock/purge_schedule.cpp
+    clock/timekeeper.cpp
+    context/outbox.cpp
+    context/rehearser.cpp
+    genesis.cpp
+    impl/health.cpp
+    impl/receive.cpp
+    impl/replica.cpp
+    reads/read_index.cpp
+    reads/sequencer.cpp
+    request_batch.cpp
+    routing/abandoned_writes.cpp
+    routing/forward_outcomes.cpp
+    routing/forwarder.cpp
+    routing/retries.cpp
+    routing/router.cpp
+    routing/unrouted_writes.cpp
+    service_state.cpp
+    writes/data_quota.cpp
+    writes/dry_run_queue.cpp
+    writes/evictor.cpp
+    writes/pending_writes.cpp
+    writes/proposer.cpp
+    writes/responder.cpp
   DEPENDS base raft kv script
   PRIVATE_DEPENDS fmt::fmt absl::flat_hash_map absl::node_hash_map)

@@ -184,9 +184,9 @@ struct Busy {
   friend bool operator==(const Busy&, const Busy&) = default;
 };
 
-// The leader sends this with its heartbeats, from feature level 4. See absence_tracker.hpp.
+// The leader sends this with its heartbeats, from feature level 4. See absence/member_absences.hpp.
 struct ContactReport {
-  static constexpr std::uint64_t kNewTerm = 1;  // higher sequence numbers follow a silence
+  static constexpr std::uint64_t kNewTerm = 1;  // higher sequence numbers follow an outage
   Term term{};
   // Unless this is 0, the leader declines the receiver's writes until it is acknowledged.
   std::uint64_t sequence = 0;
@@ -194,7 +194,7 @@ struct ContactReport {
   // The latest cluster time at which a leader had a majority, in any term and in an earlier term.
   WallMillis served_until = 0;
   WallMillis served_before_term = 0;
-  bool is_unheard = false;  // the receiver is still silent, so `absence` is not final
+  bool is_ongoing = false;  // the leader still has no contact, so `absence` is not final
   friend bool operator==(const ContactReport&, const ContactReport&) = default;
 };
 

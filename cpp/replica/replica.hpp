@@ -232,8 +232,8 @@ class Replica {
   // Reports that part of a large message has arrived from `peer`, which shows that the peer is
   // alive although its heartbeats are delayed.
   void peer_alive(Instant now, NodeId peer);
-  // Returns the peers that would treat this node's silence as a failure. May be called while a
-  // command is executing.
+  // Returns the peers that would treat a lack of messages from this node as a failure. May be
+  // called while a command is executing.
   [[nodiscard]] std::vector<NodeId> peers_awaiting_heartbeats() const;
   // Reports that this node was busy and processed no events for the duration `stall`. That time
   // does not count toward the timeouts for its disk and its followers. It counts as an outage only

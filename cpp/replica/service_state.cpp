@@ -2,6 +2,8 @@
 
 #include <utility>
 
+#include "base/check.hpp"
+
 namespace kvcluster::replica {
 
 void ServiceState::set_has_leader(Instant now, bool has_leader) {
@@ -28,7 +30,9 @@ void ServiceState::on_long_absence(Instant now, Duration absence) {
 }
 
 void ServiceState::check(Instant now) {
-  const Instant recent = now - limits.max_silence;
+  KV_CHECK(overdue_until_ <= now, "an overdue request must stay overdue");
+  KV_CHECK(long_absence_ended_at_ <= outage_ended_at_, "a long absence must count as an outage");
+  const Instant recent = now - limits.max_contact_gap;
   if (std::exchange(checked_contact_, contact_until_) < recent) {
     overdue_until_ = std::max(overdue_until_, recent);
     if (contact_until_ >= recent) outage_ended_at_ = now;
@@ -36,7 +40,7 @@ void ServiceState::check(Instant now) {
   // What was pending at the end of an outage becomes overdue if it has to wait further.
   overdue_until_ = std::max(overdue_until_, std::min(outage_ended_at_, recent));
   // If the event loop has stopped, even a request that has just been read may be old. A report does
-  // not say why the node was silent, so it has the same effect.
+  // not say why the leader had no contact, so it has the same effect.
   const bool was_stopped =
       std::exchange(checked_at_, now) < recent && contact_until_ != Instant::max();
   if (std::exchange(has_reported_outage_, false) || was_stopped)

@@ -1,10 +1,19 @@
 // Whether a node can serve its clients, and for how long it could not. The waits of requests, the
-// health reports and the closing of connections all follow from this state.
+// health reports and the closing of connections all follow from this state. It uses five terms:
 //
-// Two conditions are measured. The time *without a leader* decides how long requests wait. The time
-// *without contact* also covers a leader that has failed but is not suspected yet, and decides
-// which requests an outage has delayed. A follower has contact while it hears from its leader and
-// syncs its entries. A leader has contact while it hears from a majority.
+//   contact      A follower has contact while it hears from its leader and syncs its entries. A
+//                leader has contact while it hears from a majority.
+//   outage       A gap in the contact, or a pause of the event loop, of over `max_contact_gap`.
+//   absence      The part of an outage in which the cluster serves without this node (absence/).
+//   overdue      An outage has delayed the request. A write is *abandoned* if it is overdue and its
+//                client has hung up.
+//   unavailable  The node has had no leader for `leader_wait`, and fails requests at once.
+//
+// The time without a leader decides how long requests wait. The time without contact also covers a
+// leader that has failed but is not suspected yet, and so decides which requests are overdue.
+//
+// Invariant: an overdue request stays overdue, and a request that has not arrived is not overdue.
+// Invariant: the end of a long absence is also the end of an outage.
 //
 // Thread-safety: none.
 #pragma once
@@ -20,13 +29,14 @@ class ServiceState {
  public:
   // No client is expected to give up on a request sooner.
   static constexpr Duration kMinOutage = std::chrono::milliseconds(500);
-  // An election takes well under a second with the default timeouts.
-  static constexpr Duration kMinIsolation = std::chrono::seconds(5);
+  // Subscribers and watchers wait this long for a leader. An election takes well under a second
+  // with the default timeouts.
+  static constexpr Duration kListenerWait = std::chrono::seconds(5);
 
   struct Limits {
-    Duration election_wait{};           // see Options
-    Duration leader_wait{};             // see Options
-    Duration max_silence = kMinOutage;  // a longer time without contact is an outage
+    Duration election_wait{};               // see Options
+    Duration leader_wait{};                 // see Options
+    Duration max_contact_gap = kMinOutage;  // a longer time without contact is an outage
   };
 
   ServiceState() = default;
@@ -51,13 +61,13 @@ class ServiceState {
     return has_leader() ? Instant::max()
                         : std::max(arrival, leader_lost_at_) + limits.election_wait;
   }
-  // From this time on, the node cannot serve, and no request waits for a leader.
-  [[nodiscard]] Instant outage_deadline() const {
+  // From this time on, the node is unavailable, and no request waits for a leader.
+  [[nodiscard]] Instant unavailable_from() const {
     return has_leader() ? Instant::max() : leader_lost_at_ + limits.leader_wait;
   }
   // Returns true if subscribers and watchers should look for a node that receives changes.
-  [[nodiscard]] bool is_isolated(Instant now) const {
-    return now >= election_deadline() && now - leader_lost_at_ >= kMinIsolation;
+  [[nodiscard]] bool must_close_listeners(Instant now) const {
+    return now >= election_deadline() && now - leader_lost_at_ >= kListenerWait;
   }
 
   // --- The time without contact.
@@ -67,7 +77,7 @@ class ServiceState {
   void on_contact(Instant until) { contact_until_ = until; }
   // Excludes the time of a long request, which has just ended on this node.
   void on_resumed(Instant now, Duration stall);
-  // The leader has reported that it could not serve this node for longer than `max_silence`.
+  // The leader has reported that it could not serve this node for longer than `max_contact_gap`.
   void on_reported_outage(Instant now);
   // The absence has exceeded the limit above which the node must act as if it had restarted.
   void on_long_absence(Instant now, Duration absence);
@@ -76,12 +86,24 @@ class ServiceState {
   void check(Instant now);
 
   [[nodiscard]] Instant contact_until() const { return contact_until_; }
-  // Returns true if an outage has delayed what has been pending since `arrival`. A client that has
-  // hung up on such a write may have sent newer writes to another node.
+  // Returns true if an outage has delayed what has been pending since `arrival`.
   [[nodiscard]] bool is_overdue(Instant arrival) const { return arrival <= overdue_until_; }
   // Like is_overdue(), but also returns true if the next check() may find an outage.
   [[nodiscard]] bool may_be_overdue(Instant arrival, Instant now) const {
-    return is_overdue(arrival) || now - checked_contact_ > limits.max_silence;
+    return is_overdue(arrival) || now - checked_contact_ > limits.max_contact_gap;
+  }
+  // An abandoned write must not run, because its client may have sent newer writes to another node.
+  // `has_hung_up` may make a system call. A write is pending from the earliest time that its holder
+  // can tell:
+  //
+  //   where the write is                       pending since                   holder
+  //   in a connection that is not accepted     the connection was opened       OutageHandler
+  //   unread in the socket                     the connection was last used    OutageHandler
+  //   read, but throttled                      the throttling began            OutageHandler
+  //   behind another write of its connection   that write started              Sequencer
+  //   not routed yet, or waiting for a leader  it arrived at the replica       routing/
+  [[nodiscard]] bool is_abandoned(Instant pending_since, const auto& has_hung_up) const {
+    return is_overdue(pending_since) && has_hung_up();
   }
   // These times are Instant::min() until the first such event.
   [[nodiscard]] Instant outage_ended_at() const { return outage_ended_at_; }

@@ -75,7 +75,7 @@ auto layout(Is<replica::UsageReport> auto& m) { return Layout(34, m.hashes); }
 auto layout(Is<replica::TimeUsed> auto& m) { return Layout(35, m.time_us); }
 auto layout(Is<replica::ContactReport> auto& m) {
   return Layout(37, m.term, m.sequence, m.absence, m.served_until, m.served_before_term,
-                m.is_unheard);
+                m.is_ongoing);
 }
 auto layout(Is<replica::ContactAck> auto& m) {
   return Layout(38, m.term, m.sequence, m.served_until);

@@ -4,9 +4,10 @@
 //                        includes entry `index` and everything that this node has applied
 //   READ backup offset   returns the next chunk, which is empty at the end
 //   END backup           releases the backup
-//   LOG index            returns the next index and committed entries (replica/log_frames.hpp)
-//   STORED               records on all nodes that a backup has reached its storage
-//   ARCHIVED [GAP]       records that the archiver is current, and with GAP that it missed entries
+//   LOG index            returns the next index and committed entries
+//   (replica/apply/log_frames.hpp) STORED               records on all nodes that a backup has
+//   reached its storage ARCHIVED [GAP]       records that the archiver is current, and with GAP
+//   that it missed entries
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -21,7 +22,7 @@
 #include "kv/commands/generic/config_command.hpp"
 #include "kv/error_line.hpp"
 #include "kv/state/cluster_settings.hpp"
-#include "replica/log_frames.hpp"
+#include "replica/apply/log_frames.hpp"
 
 namespace kvcluster::frontend {
 namespace {

@@ -25,15 +25,15 @@ std::int64_t as_signed(std::uint64_t value) { return static_cast<std::int64_t>(v
 
 // Returns an error if this node knows no leader and cannot reach a majority. If it reported itself
 // as the master, clients would stop querying other nodes. The error makes them try another.
-std::optional<Reply> error_if_partitioned(const CommandCall& call, const NodeStatus& status) {
-  if (!is_partitioned(status)) return std::nullopt;
+std::optional<Reply> error_without_majority(const CommandCall& call, const NodeStatus& status) {
+  if (!lacks_majority(status)) return std::nullopt;
   return Reply::error(no_leader_error(call.view));
 }
 
 // Returns a single slot range. Omits unreachable followers, as Redis omits failed replicas.
 Reply cluster_slots(const CommandCall& call) {
   const NodeStatus status = call.view.status();
-  if (auto error = error_if_partitioned(call, status)) return *std::move(error);
+  if (auto error = error_without_majority(call, status)) return *std::move(error);
   std::vector<Reply> range = {Reply::integer(0), Reply::integer(kHashSlots - 1)};
   for (const VisibleMember& member : visible_members(status)) {
     if (!member.connected && !member.is_leader) continue;
@@ -46,7 +46,7 @@ Reply cluster_slots(const CommandCall& call) {
 
 Reply cluster_shards(const CommandCall& call) {
   const NodeStatus status = call.view.status();
-  if (auto error = error_if_partitioned(call, status)) return *std::move(error);
+  if (auto error = error_without_majority(call, status)) return *std::move(error);
   std::vector<Reply> nodes;
   for (const VisibleMember& member : visible_members(status)) {
     nodes.push_back(Reply::map({
@@ -69,7 +69,7 @@ Reply cluster_shards(const CommandCall& call) {
 // Returns one line per member: id, address, flags, master, ping, pong, epoch, link state, slots.
 Reply cluster_nodes(const CommandCall& call) {
   const NodeStatus status = call.view.status();
-  if (auto error = error_if_partitioned(call, status)) return *std::move(error);
+  if (auto error = error_without_majority(call, status)) return *std::move(error);
   const auto members = visible_members(status);
   std::string text;
   for (const VisibleMember& member : members) {
@@ -192,7 +192,7 @@ Reply cluster_disabled() { return Reply::error("ERR This instance has cluster su
 
 Reply run_nodes(const CommandCall& call) {
   const NodeStatus status = call.view.status();
-  if (auto error = error_if_partitioned(call, status)) return *std::move(error);
+  if (auto error = error_without_majority(call, status)) return *std::move(error);
   std::vector<Reply> nodes;
   for (const VisibleMember& member : visible_members(status)) {
     if (!member.connected && !member.is_leader) continue;

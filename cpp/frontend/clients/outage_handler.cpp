@@ -5,6 +5,7 @@
 #include <chrono>
 #include <vector>
 
+#include "base/check.hpp"
 #include "base/mutant.hpp"
 
 namespace kvcluster::frontend {
@@ -14,6 +15,11 @@ constexpr Duration kClosingInterval = std::chrono::milliseconds(100);
 // After a long absence, a node needs a few round trips to learn the outcome of its writes. If it
 // needs longer than the shortest such absence, its clients are better served by another node.
 constexpr Duration kMaxDrainTime = std::chrono::seconds(2);
+
+bool has_abandoned_input(const NodeView& view, const ConnectedClient& client,
+                         Instant pending_since) {
+  return view.service().is_abandoned(pending_since, [&] { return client.socket->has_hung_up(); });
+}
 
 }  // namespace
 
@@ -38,7 +44,7 @@ void OutageHandler::poll(Instant now) {
       if (client.connection.is_draining()) client.connection.abort(CloseReason::kLongAbsence);
     });
   }
-  if (view_.service().is_isolated(now)) subscribers_.close_listeners();
+  if (view_.service().must_close_listeners(now)) subscribers_.close_listeners();
   // A stopping node disconnects its clients by itself, and first confirms their pops.
   if (!is_unavailable(view_) || is_stopping(view_.phase())) return next_closing_.reset();
   if (!next_closing_) {
@@ -77,7 +83,7 @@ void OutageHandler::check_for_recovery() {
   if (mutated(Mutant::kUnreadInputRuns)) return;
   // The replica drops the writes that have been parsed.
   for_each_client([&](ConnectedClient& client) {
-    if (service.is_overdue(client.connection.client().last_used) && client.socket->has_hung_up())
+    if (has_abandoned_input(view_, client, client.connection.client().last_used))
       client.connection.close(CloseReason::kHangUpInOutage);
   });
 }
@@ -109,7 +115,7 @@ void OutageHandler::on_accepted(ConnectedClient& client) {
   const replica::ServiceState& service = view_.service();
   if (service.outage_ended_at() == Instant::min()) return;
   const Instant opened_at = view_.now() - client.socket->age();
-  bool is_abandoned = service.is_overdue(opened_at) && client.socket->has_hung_up();
+  bool is_abandoned = has_abandoned_input(view_, client, opened_at);
   if (mutated(Mutant::kUnreadInputRuns)) is_abandoned = false;
   if (!is_abandoned && opened_at > service.long_absence_ended_at()) return;
   client.connection.abort(is_abandoned ? CloseReason::kHangUpInOutage : CloseReason::kLongAbsence);
@@ -118,7 +124,9 @@ void OutageHandler::on_accepted(ConnectedClient& client) {
 
 // The replica would take input that is parsed after an outage for new requests.
 void OutageHandler::on_input(ConnectedClient& client) {
-  if (view_.service().is_overdue(client.throttled_since) && client.socket->has_hung_up())
+  KV_CHECK(handled_outage_ >= view_.service().outage_ended_at(),
+           "the end of an outage must be handled before any input");
+  if (has_abandoned_input(view_, client, client.throttled_since))
     client.connection.close(CloseReason::kHangUpInOutage);
 }
 
@@ -144,7 +152,7 @@ void OutageHandler::on_request_failed(replica::Completion::Outcome outcome,
   // On a stopping node, Redis clients wait only for an election too.
   const bool may_drop_job = wait == replica::ClientWait::kOutage ||
                             (wait == replica::ClientWait::kElection && is_stopping(view_.phase()));
-  if (may_drop_job) return_pops(PopLedger::Scope::kOverdue);
+  if (may_drop_job) return_pops(PopLedger::Scope::kDelayed);
 }
 
 void OutageHandler::return_pops(PopLedger::Scope scope) {

@@ -5,8 +5,10 @@
 //   an outage has ended       ignores the remaining input of the clients that have hung up
 //   a long absence has ended  answers the committed writes of the old connections, closes those
 //                             connections, and returns the unconfirmed pops
-//   the node is isolated      closes the subscribers and watchers
-//   the node cannot serve     closes the Redis clients, and returns the unconfirmed pops
+//   no leader for 5 seconds   closes the subscribers and watchers
+//   the node is unavailable   closes the Redis clients, and returns the unconfirmed pops
+//
+// Invariant: no input is parsed between the end of an outage and these actions.
 //
 // Thread-safety: none.
 #pragma once
@@ -53,7 +55,7 @@ class OutageHandler {
   ClientLog& log_;
   Instant handled_outage_ = Instant::min();
   Instant handled_absence_ = Instant::min();
-  std::optional<Instant> next_closing_;      // set while the node cannot serve
+  std::optional<Instant> next_closing_;      // set while the node is unavailable
   Instant drain_deadline_ = Instant::max();  // of the connections from before a long absence
 };
 

@@ -138,7 +138,7 @@ void WaitingClients::check_waits() {
     for_each(waits.all(),
              [](Connection& connection) { connection.blocker().wake(/*may_take=*/false); });
   if (now >= view.service().election_deadline()) {
-    const bool is_long_outage = now >= view.service().outage_deadline();
+    const bool is_long_outage = now >= view.service().unavailable_from();
     ConnectionIds failing = waits.all();
     std::erase_if(failing, [&](std::uint64_t id) {
       Connection& connection = host_.find(id)->connection;

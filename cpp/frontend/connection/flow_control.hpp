@@ -2,8 +2,8 @@
 // in the input, and Clients feeds them again when the reason has passed.
 //
 // Two other limits apply after a command has been submitted. The replica delays requests whose
-// replies may be large (replica/pipeline_window.hpp). Clients disconnects the largest clients when
-// the client memory is full (clients/client_eviction.cpp).
+// replies may be large (replica/reads/pipeline_window.hpp). Clients disconnects the largest clients
+// when the client memory is full (clients/client_eviction.cpp).
 #pragma once
 
 #include "frontend/blocking/blocker.hpp"

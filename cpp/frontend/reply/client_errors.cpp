@@ -25,7 +25,7 @@ std::string leader_changed_error() {
 }
 
 // The cluster may be running without this node, so redirect clients if an address is known.
-std::string isolated_node_error(const NodeView& view, std::uint16_t hash_slot) {
+std::string redirect_or_no_leader_error(const NodeView& view, std::uint16_t hash_slot) {
   const std::string address = view.leader_client_address();
   return address.empty() ? no_leader_error(view) : fmt::format("MOVED {} {}", hash_slot, address);
 }
@@ -59,7 +59,7 @@ std::string unavailable_error(const NodeView& view) {
 
 std::string not_leader_error(const NodeView& view, std::uint16_t hash_slot) {
   const NodeId leader = view.leader();
-  if (leader == kNoNode) return isolated_node_error(view, hash_slot);
+  if (leader == kNoNode) return redirect_or_no_leader_error(view, hash_slot);
   const bool forwards = view.options().follower_mode == settings::FollowerMode::kProxy;
   return forwards || leader == view.options().id ? leader_changed_error() : follower_error(view);
 }
@@ -84,7 +84,7 @@ kv::Reply completion_reply(const NodeView& view, replica::Completion completion,
         "TRYAGAIN the leader (node {}) did not accept the command in time. Retry the command.",
         leader.value()));
   }
-  return kv::Reply::error(isolated_node_error(view, hash_slot));
+  return kv::Reply::error(redirect_or_no_leader_error(view, hash_slot));
 }
 
 bool is_retryable(BytesView error) {

@@ -42,7 +42,7 @@ ReplicaProgress replica_progress(const NodeView& view, const Presence& presence,
           .lag = view.now() - position->received_at};
 }
 
-bool is_partitioned(const NodeStatus& status) {
+bool lacks_majority(const NodeStatus& status) {
   if (status.core.leader != kNoNode) return false;
   bool is_member = false;
   std::size_t voters = 0;
@@ -60,7 +60,7 @@ bool is_primary(const NodeView& view) {
   if (view.options().follower_mode != settings::FollowerMode::kProxy) return view.is_leader();
   // Checking the leader first spares HELLO the cost of status().
   return accepts_commands(view.phase()) &&
-         (view.leader() != kNoNode || !is_partitioned(view.status()));
+         (view.leader() != kNoNode || !lacks_majority(view.status()));
 }
 
 std::string node_name(NodeId id) { return fmt::format("{:040x}", id.value()); }

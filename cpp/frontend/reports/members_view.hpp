@@ -35,7 +35,7 @@ struct ReplicaProgress {
                                                const NodeStatus& status, NodeId id);
 
 // Returns true if this node knows no leader and is not part of a connected majority of voters.
-[[nodiscard]] bool is_partitioned(const NodeStatus& status);
+[[nodiscard]] bool lacks_majority(const NodeStatus& status);
 
 // Returns true if INFO and HELLO report "master". In proxy mode, that is every node that can serve.
 // An election does not change the role, because commands wait for its result.

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <ranges>
 
+#include "base/check.hpp"
 #include "base/mutant.hpp"
 #include "frontend/acl/password_history.hpp"
 #include "kv/commands/acl/user_commands.hpp"
@@ -28,14 +29,14 @@ void PopLedger::settle(kv::SettledPop pop, Duration delay) {
 bool PopLedger::return_pops(Scope scope) {
   bool has_returned = false;
   for (const auto& [index, pop] : pops_) {
-    if (scope == Scope::kOverdue && !is_overdue(pop)) continue;
+    if (scope == Scope::kDelayed && !is_confirmation_delayed(pop)) continue;
     settle({index, /*is_returned=*/true});
     has_returned = true;
   }
   return has_returned;
 }
 
-bool PopLedger::is_overdue(const Pop& pop) const {
+bool PopLedger::is_confirmation_delayed(const Pop& pop) const {
   constexpr Duration kMinOutage = replica::ServiceState::kMinOutage;
   const replica::ServiceState& service = view_.service();
   if (pop.is_returned || pop.due == Instant::max()) return false;
@@ -45,6 +46,7 @@ bool PopLedger::is_overdue(const Pop& pop) const {
 }
 
 void PopLedger::confirm_before_last_request(Index index) {
+  KV_CHECK(pops_.contains(index) && !batch_.empty(), "a confirmation needs a pop and a request");
   if (std::exchange(pops_.at(index).is_confirming, true)) return;
   const std::uint64_t connection = batch_.items().back().connection;
   const kv::SettledPop pop{index};
@@ -71,6 +73,7 @@ void PopLedger::adopt_orphans(const kv::StateMachine& state) {
   // The node delivers the completions of the applied entries before the next poll.
   const Index end = std::min(std::exchange(completed_to_, state.applied()), state.applied());
   if (mutated(Mutant::kOrphanedPopKept)) return;
+  KV_CHECK(settled_.empty() || *settled_.begin() > adopted_to_, "settled_ must hold only new pops");
   if (end <= adopted_to_) return;
   std::vector<Index> orphans;
   const auto visit = [&](Index index, BytesView /*push*/) {
@@ -92,6 +95,7 @@ void PopLedger::on_settled(Index index) {
 }
 
 void PopLedger::submit_read() {
+  KV_CHECK(!request_, "only one request may be in flight");
   settling_.clear();
   read_sent_at_ = view_.now();
   kv::encode_applied_index(batch_.begin());

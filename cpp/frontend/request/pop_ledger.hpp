@@ -8,6 +8,9 @@
 // worker may meanwhile have failed to record its job. A timed confirmation therefore waits for a
 // linearizable read, which shows that the leader has heard from a majority since it fell due.
 //
+// Invariant: a pop that is being returned is never confirmed by a later settlement.
+// Invariant: poll() has at most one request in flight.
+//
 // Thread-safety: none.
 #pragma once
 
@@ -40,7 +43,7 @@ class PopLedger {
   void settle(kv::SettledPop pop, Duration delay = {});
   enum class Scope : std::uint8_t {
     kAll,
-    kOverdue,  // the pops whose timed confirmation an outage has delayed
+    kDelayed,  // the pops whose timed confirmation an outage has delayed
   };
   // Returns the elements of these registered pops. The result is false if there are none.
   [[nodiscard]] bool return_pops(Scope scope);
@@ -71,7 +74,7 @@ class PopLedger {
     bool is_confirming = false;  // is in confirmations_
   };
 
-  [[nodiscard]] bool is_overdue(const Pop& pop) const;
+  [[nodiscard]] bool is_confirmation_delayed(const Pop& pop) const;
   void adopt_orphans(const kv::StateMachine& state);
   void on_settled(Index index);
   void submit_settlement(Instant now);

@@ -7,7 +7,7 @@
 
 #include "replica/clock/cluster_clock.hpp"
 #include "replica/clock/purge_schedule.hpp"
-#include "replica/context.hpp"
+#include "replica/context/context.hpp"
 
 namespace kvcluster::replica {
 

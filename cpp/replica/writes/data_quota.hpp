@@ -18,7 +18,7 @@
 #include <utility>
 
 #include "kv/machine/evaluation.hpp"
-#include "replica/context.hpp"
+#include "replica/context/context.hpp"
 #include "replica/disk_space.hpp"
 
 namespace kvcluster::replica {

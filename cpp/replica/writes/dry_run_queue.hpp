@@ -22,7 +22,7 @@
 
 #include "base/bytes.hpp"
 #include "base/time.hpp"
-#include "replica/writes/queued_write.hpp"
+#include "replica/routing/queued_write.hpp"
 
 namespace kvcluster::replica {
 

@@ -12,7 +12,7 @@
 
 #include "kv/commands/generic/eviction.hpp"
 #include "replica/clock/timekeeper.hpp"
-#include "replica/context.hpp"
+#include "replica/context/context.hpp"
 #include "replica/writes/data_quota.hpp"
 
 namespace kvcluster::replica {

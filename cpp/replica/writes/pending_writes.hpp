@@ -16,7 +16,7 @@
 #include "base/ids.hpp"
 #include "base/mutant.hpp"
 #include "base/time.hpp"
-#include "replica/origin.hpp"
+#include "replica/context/origin.hpp"
 
 namespace kvcluster::replica {
 

@@ -10,7 +10,7 @@
 #include <vector>
 
 #include "replica/clock/timekeeper.hpp"
-#include "replica/context.hpp"
+#include "replica/context/context.hpp"
 #include "replica/writes/data_quota.hpp"
 #include "replica/writes/dry_run_queue.hpp"
 #include "replica/writes/evictor.hpp"

@@ -15,7 +15,7 @@ void Responder::track(std::vector<QueuedWrite> requests, const raft::Proposed& p
       writes_.add({std::exchange(next, next.next()), proposed.term, request.origin, deadline,
                    request.origin.is_local() ? std::move(request.encoded) : Slice()});
     } else {
-      router_.retry(std::move(request));
+      retries_.retry(std::move(request));
     }
   }
 }
@@ -34,17 +34,17 @@ void Responder::on_applied(const raft::Entry& entry, kv::Reply& result) {
 Forwarder::Connections Responder::blocked_connections() const {
   Forwarder::Connections connections;
   for (const auto& [index, write] : writes_.sealed()) {
-    if (router_.can_forward(write.origin)) connections.insert(write.origin.connection);
+    if (can_forward(write.origin)) connections.insert(write.origin.connection);
   }
   return connections;
 }
 
 void Responder::on_replaced(const PendingWrites::Write& write) {
-  if (router_.can_forward(write.origin)) {
-    return router_.retry({.origin = write.origin,
-                          .encoded = write.request,
-                          .leader_deadline = context_.leader_deadline(),
-                          .is_overdue = true});
+  if (can_forward(write.origin)) {
+    return retries_.retry({.origin = write.origin,
+                           .encoded = write.request,
+                           .leader_deadline = context_.leader_deadline(),
+                           .is_late = true});
   }
   context_.outbox.refuse(
       write.origin,

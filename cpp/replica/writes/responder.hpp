@@ -6,17 +6,17 @@
 #include <cstdint>
 #include <vector>
 
-#include "replica/context.hpp"
+#include "replica/context/context.hpp"
+#include "replica/routing/retries.hpp"
 #include "replica/writes/pending_writes.hpp"
-#include "replica/writes/router.hpp"
 
 namespace kvcluster::replica {
 
 class Responder {
  public:
-  Responder(const Context& context, Router& router) : context_(context), router_(router) {}
+  Responder(const Context& context, Retries& retries) : context_(context), retries_(retries) {}
 
-  // Registers the writes of a proposal. If it was not accepted, they go back to the router.
+  // Registers the writes of a proposal. If it was not accepted, they are retried.
   void track(std::vector<QueuedWrite> requests, const raft::Proposed& proposed);
 
   // Returns the client that waits for `entry`, or nullptr. Valid until the next change.
@@ -38,10 +38,13 @@ class Responder {
   [[nodiscard]] std::size_t size() const { return writes_.size(); }
 
  private:
+  [[nodiscard]] bool can_forward(const Origin& write) const {
+    return write.is_local() && context_.options.forward_to_leader;
+  }
   void on_replaced(const PendingWrites::Write& write);
 
   Context context_;
-  Router& router_;
+  Retries& retries_;
   PendingWrites writes_;
 };
 

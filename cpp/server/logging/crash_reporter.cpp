@@ -8,7 +8,7 @@
 
 #include "base/check.hpp"
 #include "kv/commands/describe_entry.hpp"
-#include "replica/apply_entry.hpp"
+#include "replica/apply/apply_entry.hpp"
 #include "storage/checkpoint/closed_marker.hpp"
 
 namespace kvcluster::server {

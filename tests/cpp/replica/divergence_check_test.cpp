@@ -1,4 +1,4 @@
-#include "replica/divergence_check.hpp"
+#include "replica/apply/divergence_check.hpp"
 
 #include <gtest/gtest.h>
 

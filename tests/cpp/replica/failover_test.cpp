@@ -1,7 +1,7 @@
 // Command outcomes when the leader crashes, is partitioned or transfers leadership.
 #include <gtest/gtest.h>
 
-#include "replica/outbox.hpp"
+#include "replica/context/outbox.hpp"
 #include "replica/replica.hpp"
 #include "replica/replica_cluster.hpp"
 

@@ -1,4 +1,4 @@
-#include "replica/writes/forwarder.hpp"
+#include "replica/routing/forwarder.hpp"
 
 #include <gtest/gtest.h>
 

@@ -1,4 +1,4 @@
-#include "replica/health.hpp"
+#include "replica/impl/health.hpp"
 
 #include <gtest/gtest.h>
 

@@ -1,4 +1,4 @@
-#include "replica/writes/last_commands.hpp"
+#include "replica/routing/last_commands.hpp"
 
 #include <gtest/gtest.h>
 

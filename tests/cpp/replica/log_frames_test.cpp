@@ -1,5 +1,5 @@
 // Log archive frames use the same encoding as the input to the history digest.
-#include "replica/log_frames.hpp"
+#include "replica/apply/log_frames.hpp"
 
 #include <gtest/gtest.h>
 
@@ -7,7 +7,7 @@
 #include "kv/commands/encode_request.hpp"
 #include "kv/machine/state_machine.hpp"
 #include "kv/table/map_table.hpp"
-#include "replica/apply_entry.hpp"
+#include "replica/apply/apply_entry.hpp"
 #include "replica/genesis.hpp"
 
 namespace kvcluster::replica {

@@ -2,7 +2,7 @@
 #include <gtest/gtest.h>
 
 #include "kv/commands/encode_request.hpp"
-#include "replica/outbox.hpp"
+#include "replica/context/outbox.hpp"
 #include "replica/replica.hpp"
 #include "replica/replica_cluster.hpp"
 

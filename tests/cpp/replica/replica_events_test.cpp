@@ -5,7 +5,7 @@
 #include <vector>
 
 #include "kv/commands/queue/redelivery.hpp"
-#include "replica/apply_entry.hpp"
+#include "replica/apply/apply_entry.hpp"
 #include "replica/replica_cluster.hpp"
 
 namespace kvcluster::replica {

@@ -4,7 +4,7 @@
 
 #include "kv/commands/encode_request.hpp"
 #include "kv/state/databases.hpp"
-#include "replica/outbox.hpp"
+#include "replica/context/outbox.hpp"
 #include "replica/replica_cluster.hpp"
 
 namespace kvcluster::replica {

@@ -24,25 +24,25 @@ class ServiceStateTest : public testing::Test {
 };
 
 TEST_F(ServiceStateTest, DeadlinesRunFromTheLossOfTheLeader) {
-  EXPECT_EQ(service.outage_deadline(), time(10'000));
+  EXPECT_EQ(service.unavailable_from(), time(10'000));
   service.set_has_leader(time(100), true);
   EXPECT_EQ(service.election_deadline(), Instant::max());
-  EXPECT_EQ(service.outage_deadline(), Instant::max());
-  EXPECT_FALSE(service.is_isolated(time(60'000)));
+  EXPECT_EQ(service.unavailable_from(), Instant::max());
+  EXPECT_FALSE(service.must_close_listeners(time(60'000)));
 
   service.set_has_leader(time(1000), false);
   service.set_has_leader(time(2000), false);
   EXPECT_EQ(service.election_deadline(time(500)), time(1600));
   EXPECT_EQ(service.election_deadline(time(3000)), time(3600));
-  EXPECT_EQ(service.outage_deadline(), time(11'000));
-  EXPECT_FALSE(service.is_isolated(time(5999)));
-  EXPECT_TRUE(service.is_isolated(time(6000)));
+  EXPECT_EQ(service.unavailable_from(), time(11'000));
+  EXPECT_FALSE(service.must_close_listeners(time(5999)));
+  EXPECT_TRUE(service.must_close_listeners(time(6000)));
 }
 
 TEST_F(ServiceStateTest, SlowElectionIsNoIsolation) {
   service.limits.election_wait = ms(8000);
-  EXPECT_FALSE(service.is_isolated(time(7999)));
-  EXPECT_TRUE(service.is_isolated(time(8000)));
+  EXPECT_FALSE(service.must_close_listeners(time(7999)));
+  EXPECT_TRUE(service.must_close_listeners(time(8000)));
 }
 
 TEST_F(ServiceStateTest, ShortSilenceIsNoOutage) {

@@ -14,7 +14,7 @@
 #include "kv/codec/request.hpp"
 #include "kv/commands/encode_request.hpp"
 #include "kv/table/map_table.hpp"
-#include "replica/apply_entry.hpp"
+#include "replica/apply/apply_entry.hpp"
 #include "storage/temporary_directory.hpp"
 
 namespace kvcluster::server {

@@ -49,7 +49,7 @@ std::vector<replica::Outgoing> HostFrontend::poll() {
   world.outages.on_iteration(host_.id(), leads_alone, world.scheduler.now());
   // A majority can be in contact and still commit nothing, as while a follower needs a snapshot.
   if (phase() != node::Phase::kServing || frontend::leader_error(*this) ||
-      host_.replica().core().is_stuck())
+      host_.replica().core().cannot_commit())
     refused_at_ = world.scheduler.now();
   return clients_.poll(now());
 }

@@ -1,6 +1,6 @@
 // The options and errors of COMMAND, CONFIG, SAVE, SHUTDOWN, SYNC and KV.BACKUP.
 #include "frontend/dialog_fixture.hpp"
-#include "replica/log_frames.hpp"
+#include "replica/apply/log_frames.hpp"
 
 namespace kvcluster::frontend {
 namespace {

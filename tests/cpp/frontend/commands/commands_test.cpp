@@ -1,7 +1,7 @@
 // Tests for the commands that a node handles locally.
 #include "frontend/pipeline_fixture.hpp"
 #include "kv/table/map_table.hpp"
-#include "replica/log_frames.hpp"
+#include "replica/apply/log_frames.hpp"
 
 namespace kvcluster::frontend {
 namespace {

@@ -1,0 +1,71 @@
+#include "replica/routing/abandoned_writes.hpp"
+
+#include <absl/container/flat_hash_map.h>
+
+#include <algorithm>
+#include <tuple>
+
+#include "base/mutant.hpp"
+
+namespace kvcluster::replica {
+namespace {
+
+// Such a write may have been throttled during the outage.
+bool arrived_just_after_outage(const ServiceState& service, const QueuedWrite& write) {
+  return write.origin.arrived_at <= service.outage_ended_at() + service.limits.max_contact_gap;
+}
+
+bool is_late_while_unrouted(const Context& context, const QueuedWrite& write) {
+  return arrived_just_after_outage(context.service, write) &&
+         write.origin.arrived_at + context.service.limits.max_contact_gap <= context.now;
+}
+
+bool is_late_while_waiting(const Context& context, const QueuedWrite& write) {
+  // A long request does not explain the delay of a write that has also waited for an election.
+  const auto has_passed = [&](Instant deadline) {
+    const bool extend = context.service.has_leader_since(write.origin.arrived_at);
+    return (extend ? context.timeouts.extended(deadline) : deadline) <= context.now;
+  };
+  if (has_passed(write.leader_deadline)) return true;
+  if (context.is_leader()) return false;
+  const Instant started_at = write.leader_deadline - context.options.election_wait;
+  return has_passed(started_at + context.service.limits.max_contact_gap) ||
+         arrived_just_after_outage(context.service, write);
+}
+
+}  // namespace
+
+void drop_abandoned_writes(const Context& context, Forwarder& forwarder, UnroutedWrites& unrouted) {
+  if (mutated(Mutant::kAbandonedWriteRuns)) return;
+  absl::flat_hash_map<std::uint64_t, bool> hang_ups;  // of the connections with a delayed write
+  bool has_dropped = false;
+  const auto drop = [&](const QueuedWrite& write, bool is_late) {
+    const std::uint64_t connection = write.origin.connection;
+    const auto has_hung_up = [&] {
+      const auto [answer, is_new] = hang_ups.try_emplace(connection);
+      if (is_new) answer->second = connection == 0 || context.has_hung_up(connection);
+      return answer->second;
+    };
+    if (!write.origin.is_local()) return false;
+    const bool follows_delayed_write = hang_ups.contains(connection);
+    if (!((is_late || follows_delayed_write) && has_hung_up()) &&
+        !context.service.is_abandoned(write.origin.arrived_at, has_hung_up))
+      return false;
+    context.outbox.abandon(write.origin, Outcome::kNoLeader);
+    return has_dropped = true;
+  };
+  std::ignore = forwarder.take_waiting_if([&](QueuedWrite& write) {
+    return drop(write, write.is_late |= is_late_while_waiting(context, write));
+  });
+  unrouted.erase_if([&](const QueuedWrite& write) {
+    return drop(write, is_late_while_unrouted(context, write));
+  });
+  if (!has_dropped) return;
+  // The leader may still decline the writes that these connections have in flight.
+  forwarder.mark_sent_late([&](const QueuedWrite& write) {
+    const auto answer = hang_ups.find(write.origin.connection);
+    return answer != hang_ups.end() && answer->second;
+  });
+}
+
+}  // namespace kvcluster::replica
