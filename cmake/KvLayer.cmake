@@ -13,6 +13,34 @@ add_custom_target(tests)
 # Ends a test that hangs. Under a sanitizer or on a busy machine, the slowest tests take minutes.
 set(KVCLUSTER_TEST_TIMEOUT_S 600)
 
+# `./dev test PATTERN` sets KVCLUSTER_SELECTED_TESTS to a list of test files, and builds this target.
+# The selected files and their layers are compiled without unity files, so that an edit recompiles
+# one source. Each line of selected_tests.txt names a file and its program.
+if(KVCLUSTER_SELECTED_TESTS)
+  add_custom_target(selected_tests)
+  file(WRITE "${PROJECT_BINARY_DIR}/selected_tests.txt" "")
+endif()
+
+# Adds the test binary to `selected_tests` if it has selected files, and removes its other tests.
+function(kv_select_tests target)
+  file(RELATIVE_PATH directory "${PROJECT_SOURCE_DIR}" "${CMAKE_CURRENT_SOURCE_DIR}")
+  get_target_property(sources ${target} SOURCES)
+  set(selected "")
+  foreach(source IN LISTS sources)
+    if("${directory}/${source}" IN_LIST KVCLUSTER_SELECTED_TESTS)
+      list(APPEND selected ${source})
+      file(APPEND "${PROJECT_BINARY_DIR}/selected_tests.txt"
+           "${directory}/${source} ${directory}/${target}\n")
+    endif()
+  endforeach()
+  if(selected)
+    list(FILTER sources EXCLUDE REGEX "_test[.]cpp$")
+    list(APPEND sources ${selected})
+    set_target_properties(${target} PROPERTIES SOURCES "${sources}" UNITY_BUILD OFF)
+    add_dependencies(selected_tests ${target})
+  endif()
+endfunction()
+
 function(kv_dependencies out)
   set(targets "")
   foreach(dependency IN LISTS ARGN)
@@ -57,6 +85,9 @@ function(kv_layer name)
     target_link_libraries(${target} PUBLIC ${depends} PRIVATE ${private_depends})
     target_compile_options(${target} PRIVATE "${KVCLUSTER_LAYER_OPTIONS}")
     kv_warnings(${target})
+    if(KVCLUSTER_SELECTED_TESTS MATCHES "tests/cpp/${name}/")
+      set_target_properties(${target} PROPERTIES UNITY_BUILD OFF)
+    endif()
     if(TARGET profile)
       add_dependencies(${target} profile)
     endif()
@@ -88,6 +119,7 @@ function(kv_test name)
   kv_compile_quickly(${target})
   kv_warnings(${target})
   add_dependencies(tests ${target})
+  kv_select_tests(${target})
   gtest_discover_tests(${target} DISCOVERY_MODE PRE_TEST DISCOVERY_TIMEOUT 60
                        PROPERTIES TIMEOUT ${KVCLUSTER_TEST_TIMEOUT_S})
 endfunction()

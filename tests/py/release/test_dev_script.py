@@ -1,5 +1,6 @@
-"""The help text and argument checks of ./dev."""
+"""The help text and argument checks of ./dev, and what it builds and installs."""
 
+import json
 import re
 import subprocess
 from pathlib import Path
@@ -64,6 +65,7 @@ def test_every_listed_command_exists(repository: Path, tmp_path: Path) -> None:
     [
         (("tset",), "unknown command tset"),
         (("test", "--fast"), "unknown option --fast"),
+        (("test", "Raft", "--all"), "unknown option --all"),
         (("build", "release"), "unknown option release"),
         (("fuzz", "resp", "soon"), "unknown option soon"),
     ],
@@ -85,3 +87,152 @@ def test_unknown_fuzz_target_lists_valid_ones(repository: Path, tmp_path: Path) 
     assert message.startswith("FAIL: unknown fuzz target rspe; valid targets: ")
     for target in ("resp", "peer_frame", "wal", "snapshot", "command"):
         assert target in message.split(), target
+
+
+def test_pattern_without_a_match_fails(repository: Path, tmp_path: Path) -> None:
+    result = run_dev(repository, "test", "Raft.*Election", cwd=tmp_path)
+    assert (result.returncode, result.stdout) == (1, "")
+    assert result.stderr.startswith("FAIL: no test matches Raft.*Election. ")
+
+
+# A project with the real CMake functions. Its test program only prints its filter.
+SMALL_TREE = {
+    "CMakeLists.txt": """
+        cmake_minimum_required(VERSION 3.25)
+        project(small VERSION 1 LANGUAGES CXX)
+        set(CMAKE_EXPORT_COMPILE_COMMANDS ON)
+        add_library(GTest::gmock INTERFACE IMPORTED)
+        add_library(GTest::gtest_main INTERFACE IMPORTED)
+        include(GoogleTest)
+        include(cmake/KvLayer.cmake)
+        kv_layer(low SOURCES cpp/low.cpp)
+        kv_layer(log SOURCES cpp/log.cpp DEPENDS low)
+        add_subdirectory(tests/cpp/log)
+    """,
+    "cpp/low.cpp": "",
+    "cpp/log.cpp": "int exit_code() { return 0; }",
+    "tests/cpp/log/CMakeLists.txt": (
+        "kv_test(log SOURCES main.cpp read_test.cpp write_test.cpp DEPENDS log)"
+    ),
+    "tests/cpp/log/main.cpp": """
+        #include <cstdio>
+        #include <cstring>
+        int exit_code();
+        int main(int, char** argv) {
+          FILE* flags = std::fopen(std::strchr(argv[2], '=') + 1, "r");
+          for (int c; (c = std::fgetc(flags)) != EOF;) std::putchar(c);
+          return exit_code();
+        }
+    """,
+    "tests/cpp/log/read_test.cpp": "#if 0\nTEST(Read, Short)\nTEST_P(Read,\n       Long)\n#endif\n",
+    "tests/cpp/log/write_test.cpp": "#error not selected\nTEST_F(Write, Short)\n",
+    "tests/cpp/log/unlisted_test.cpp": "TEST(Unlisted, Long)\n",
+    "tests/py/test_lock.py": "def test_held(): ...\nasync def test_lost(): ...\nclass TestTtl: ...",
+    "tests/py/docs/test_pages.py": "def test_links(): ...",
+    "python/kvcluster/lock.py": "",
+    "pyproject.toml": "",
+    "README.md": "",
+    "LICENSE": "",
+    "licenses/lua": "",
+    "bindings/module.cpp": "",
+    ".venv/lib/python3/site-packages/kvcluster/_core.so": "",
+}
+
+# Replaces the functions that install software or start pytest with ones that print their arguments.
+WITHOUT_INSTALLATIONS = r"""
+source ./dev
+trap finish EXIT
+ensure_packages() { echo "apt $*"; }
+pip() { echo "pip ${!#}"; }
+python() { echo "PYTHONPATH=${PYTHONPATH-} python $*"; }
+ensure_build_tools() { :; }
+install_dependencies() { :; }
+ensure_redis_server() { :; }
+ensure_browser() { :; }
+unset PYTHONPATH
+"""
+WITHOUT_COMPILER = "compile() { :; }; "
+
+
+@pytest.fixture
+def tree(repository: Path, tmp_path: Path) -> Path:
+    for name, text in SMALL_TREE.items():
+        (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
+        (tmp_path / name).write_text(text)
+    for name in ("cmake", "CMakePresets.json"):
+        (tmp_path / name).symlink_to(repository / name)
+    functions, _ = (repository / "dev").read_text().split("\ntrap finish EXIT\n")
+    (tmp_path / "dev").write_text(functions)
+    return tmp_path
+
+
+def run_in(tree: Path, command: str) -> subprocess.CompletedProcess[str]:
+    return capture("bash", "-c", WITHOUT_INSTALLATIONS + command, cwd=tree)
+
+
+def output_in(tree: Path, command: str) -> str:
+    result = run_in(tree, command)
+    assert result.returncode == 0, result.stdout + result.stderr
+    return result.stdout
+
+
+def test_build_installs_no_test_dependencies(tree: Path) -> None:
+    words = set(output_in(tree, WITHOUT_COMPILER + "command_build").split())
+    assert {"redis-tools", ".[lab]"} <= words
+    assert not {"doxygen", "haproxy", "ruby-sidekiq", ".[lab,test]"} & words
+
+
+def test_pattern_compiles_only_matching_files_and_their_layer_without_unity(tree: Path) -> None:
+    output = output_in(tree, "command_test Read.Long")
+    assert "--gtest_filter=Read.Long:Read.Long/*:*/Read.Long/*:Read/*.Long:PASS" in output
+    assert "python" not in output
+    commands = json.loads((tree / "build/edit/compile_commands.json").read_text())
+    compiled = sorted(Path(command["file"]).name for command in commands)
+    assert compiled == ["log.cpp", "main.cpp", "read_test.cpp", "unity_0_cxx.cxx"]
+
+
+def test_pattern_runs_the_edited_code(tree: Path) -> None:
+    output_in(tree, "command_test ./tests/cpp/log/read_test.cpp")
+    (tree / "cpp/log.cpp").write_text("int exit_code() { return 1; }")
+    result = run_in(tree, "command_test ./tests/cpp/log/read_test.cpp")
+    assert (result.returncode, result.stderr) == (1, "FAIL: log_test\n")
+    assert result.stdout.count("Building") == 1
+
+
+def test_matching_file_that_cmake_does_not_list_fails(tree: Path) -> None:
+    result = run_in(tree, "command_test .Long")
+    assert result.returncode == 1
+    assert "FAIL: tests/cpp/log/unlisted_test.cpp is not built" in result.stderr
+
+
+@pytest.mark.parametrize(
+    ("pattern", "names"),
+    [("test_lock.py", ["test_held", "test_lost", "TestTtl"]), ("lost", ["test_lost"])],
+)
+def test_pattern_selects_python_tests(tree: Path, pattern: str, names: list[str]) -> None:
+    output = output_in(tree, f"{WITHOUT_COMPILER} command_test {pattern}")
+    assert re.findall(r" tests/py/test_lock.py::(\w+)", output) == names
+    assert "test_pages" not in output
+
+
+@pytest.mark.parametrize(
+    ("edited", "pattern", "reinstalls"),
+    [
+        ("python/kvcluster/lock.py", "test_held", False),
+        ("python/kvcluster/lock.py", "test_links", True),
+        ("cpp/log.cpp", "test_held", True),
+        ("pyproject.toml", "test_held", True),
+    ],
+)
+def test_python_tests_reinstall_only_if_code_would_be_stale(
+    tree: Path, edited: str, pattern: str, reinstalls: bool
+) -> None:
+    command = f"{WITHOUT_COMPILER} command_test {pattern}"
+    assert "pip .[lab,test]" in output_in(tree, command)
+    (tree / edited).write_text("edited")
+    output = output_in(tree, command)
+    assert ("pip .[lab,test]" in output) == reinstalls
+    assert (f"PYTHONPATH={tree}/build/python " in output) != reinstalls
+    if not reinstalls:
+        assert (tree / "build/python/kvcluster/lock.py").read_text() == "edited"
+        assert (tree / "build/python/kvcluster/_core.so").exists()
