@@ -92,22 +92,24 @@ std::size_t reported_count = 0;
 struct DirectoryChange {
   FileId directory;
   Name name;
-  const char* message = nullptr;  // null if there is no such change
+  const char* kind = nullptr;  // null if there is no such change
 };
 thread_local DirectoryChange unsynced_change;
 
 FileId file_id_of(const struct stat& info) { return {info.st_dev, info.st_ino}; }
 
-// Appends the concatenation of `parts` to the report, unless it was reported before.
-void report(std::initializer_list<std::string_view> parts) {
+// Appends a finding to the report, unless it was reported before.
+void report(std::string_view kind, const Name& unsynced_file, std::string_view operation,
+            const Name& operand) {
   const char* control = std::getenv(kControlVariable);
   if (control == nullptr) return;
   std::array<char, 4 * kMaxNameBytes> line;
   std::size_t size = 0;
-  for (const std::string_view part : parts) {
-    size += part.copy(line.data() + size, line.size() - 1 - size);
+  for (const std::string_view field : {kind, unsynced_file.view(), operation, operand.view()}) {
+    size += field.copy(line.data() + size, kMaxNameBytes - 1);
+    line[size++] = '\t';
   }
-  line[size++] = '\n';
+  line[size - 1] = '\n';
   std::uint64_t hash = 14695981039346656037ULL;
   for (std::size_t i = 0; i < size; ++i) {
     hash = (hash ^ static_cast<unsigned char>(line[i])) * 1099511628211ULL;
@@ -130,10 +132,10 @@ void report(std::initializer_list<std::string_view> parts) {
 
 // Reports an unsynced directory change, since the thread's next operation may depend on it.
 void check_directory_synced(std::string_view operation, const Name& file) {
-  if (unsynced_change.message == nullptr) return;
+  if (unsynced_change.kind == nullptr) return;
   const Lock lock;
-  report({unsynced_change.name.view(), unsynced_change.message, operation, file.view()});
-  unsynced_change.message = nullptr;
+  report(unsynced_change.kind, unsynced_change.name, operation, file);
+  unsynced_change.kind = nullptr;
 }
 
 // Restores errno on scope exit.
@@ -146,7 +148,7 @@ class SavedErrno {
 };
 
 void on_directory_change(int dir_fd, const char* path, std::string_view operation,
-                         const char* message) {
+                         const char* kind) {
   const Name name = normalized_name(path);
   check_directory_synced(operation, name);
   char directory[4096];
@@ -159,7 +161,7 @@ void on_directory_change(int dir_fd, const char* path, std::string_view operatio
   directory[parent.size()] = '\0';
   struct stat info{};
   if (::fstatat(dir_fd, directory, &info, 0) != 0) return;
-  unsynced_change = {file_id_of(info), name, message};
+  unsynced_change = {file_id_of(info), name, kind};
 }
 
 }  // namespace
@@ -185,10 +187,10 @@ void on_sync(int fd) {
   if (::fstat(fd, &info) != 0) return;
   const FileId file = file_id_of(info);
   if (S_ISDIR(info.st_mode)) {
-    if (unsynced_change.directory == file) unsynced_change.message = nullptr;
+    if (unsynced_change.directory == file) unsynced_change.kind = nullptr;
     return;
   }
-  check_directory_synced("a sync of ", name_of(fd));
+  check_directory_synced("SYNC", name_of(fd));
   const Lock lock;
   for (UnsyncedFile& entry : unsynced) {
     if (entry.used && entry.file == file) entry.used = false;
@@ -217,17 +219,16 @@ void on_rename(int to_dir_fd, const char* to) {
     for (const UnsyncedFile& entry : unsynced) {
       if (!entry.used) continue;
       const bool same_file = entry.file == file;
-      report({name.view(), " was named before a sync of ", same_file ? "it" : entry.name.view()});
+      report(same_file ? "OWN_CONTENTS" : "OTHER_CONTENTS", same_file ? name : entry.name, "RENAME",
+             name);
     }
   }
-  on_directory_change(to_dir_fd, to, "a rename to ",
-                      " was renamed into place, but its directory was not synced before ");
+  on_directory_change(to_dir_fd, to, "RENAME", "NEW_NAME");
 }
 
 void on_remove(int dir_fd, const char* path) {
   const SavedErrno saved;
-  on_directory_change(dir_fd, path, "the removal of ",
-                      " was removed, but its directory was not synced before ");
+  on_directory_change(dir_fd, path, "REMOVE", "REMOVAL");
 }
 
 }  // namespace kvcluster::faults

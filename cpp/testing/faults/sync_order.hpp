@@ -4,9 +4,10 @@
 // contents are synced, or a directory change that is relied on before the directory is synced.
 // Thread-safe.
 //
-// Each distinct finding is appended as one line to a report next to the control file. Numbers in
-// file names are replaced with '#'. The test decides which findings are bugs, since disposable
-// files need no sync.
+// Each distinct finding is appended as one line to a report next to the control file. Its four
+// fields are separated by tabs, and are those of SyncViolation in kvcluster.testing.disk_faults.
+// Numbers in file names are replaced with '#'. The test decides which findings are bugs, since
+// disposable files need no sync.
 namespace kvcluster::faults {
 
 // Called after the corresponding operation succeeds on a file under the target directory.

@@ -96,6 +96,40 @@ class DiskCounters:
     injected: int
 
 
+class Unsynced(Enum):
+    """What was not durable. The names match cpp/testing/faults/sync_order.cpp."""
+
+    OWN_CONTENTS = "contents"  # of the file that is being renamed
+    OTHER_CONTENTS = "data"  # of any other file
+    NEW_NAME = "new name"
+    REMOVAL = "removal"
+
+
+@dataclass(frozen=True, slots=True)
+class SyncViolation:
+    """An operation that ran before an earlier change was synced.
+
+    Files are given by their base names, with `#` for each number. A renamed file has its new name.
+
+    Attributes:
+        kind: What was not synced.
+        file: The file that was not synced.
+        operation: The sync, rename or removal that ran too early.
+        target: The file of that operation.
+    """
+
+    kind: Unsynced
+    file: str
+    operation: Operation
+    target: str
+
+    def __str__(self) -> str:
+        operation = str(self.operation.name).lower()
+        return (
+            f"{operation} {self.target} ran before a sync of the {self.kind.value} of {self.file}"
+        )
+
+
 class DiskFaults:
     """Controls disk faults for processes started with `environment`. Faults survive restarts.
 
@@ -241,13 +275,14 @@ class DiskFaults:
             injected=self._get(_Word.INJECTED),
         )
 
-    def sync_order_violations(self) -> set[str]:
-        """Returns the sync ordering violations that a power failure could have exposed.
-
-        Each is a message about a rename made, or relied on, before a sync. Digits appear as `#`.
-        """
+    def sync_order_violations(self) -> set[SyncViolation]:
+        """Returns the sync ordering violations that a power failure could have exposed."""
         order = self._control.with_name(self._control.name + _ORDER_SUFFIX)
-        return set(order.read_text().splitlines()) if order.exists() else set()
+        lines = order.read_text().splitlines() if order.exists() else []
+        return {
+            SyncViolation(Unsynced[kind], file, Operation[operation], target)
+            for kind, file, operation, target in (line.split("\t") for line in lines)
+        }
 
     def close(self) -> None:
         """Unmaps the control file. Running processes keep their faults."""

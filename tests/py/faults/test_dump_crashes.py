@@ -2,14 +2,13 @@
 
 import itertools
 import os
-import re
 from contextlib import ExitStack, closing
 from pathlib import Path
 
 import pytest
 
 from kvcluster.admin.migration.redis_files import LINK_NAME
-from kvcluster.testing.disk_faults import DiskFaults, When
+from kvcluster.testing.disk_faults import DiskFaults, Unsynced, When
 from tests.py.support.effort import sized
 from tests.py.support.machine import COMMAND, Machine
 from tests.py.support.processes import HANG_SECONDS
@@ -52,8 +51,12 @@ def test_node_starts_after_a_kill_at_any_step(tmp_path: Path, previous: str) -> 
             assert files in ([old], [new] if previous == "own" else [new, old]), step
         assert step > 10, "expected the writes, syncs and renames of the dump and of its list"
         assert dump.read_bytes() == new
-        about_dumps = re.compile(r"dump.* (it|dump\S*)$|dump.*directory")
-        assert not list(filter(about_dumps.search, faults.sync_order_violations()))
+        assert not [
+            each
+            for each in faults.sync_order_violations()
+            if "dump" in each.file
+            and (each.kind is not Unsynced.OTHER_CONTENTS or "dump" in each.target)
+        ]
 
 
 @pytest.mark.timeout(3600)

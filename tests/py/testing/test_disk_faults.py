@@ -14,7 +14,14 @@ import pytest
 
 from kvcluster.errors import NodeFailed
 from kvcluster.native.binaries import find_library
-from kvcluster.testing.disk_faults import LIBRARY, DiskFaults, Operation, When
+from kvcluster.testing.disk_faults import (
+    LIBRARY,
+    DiskFaults,
+    Operation,
+    SyncViolation,
+    Unsynced,
+    When,
+)
 from kvcluster.testing.waiting import wait_until
 
 # Opens two files, then evaluates each input line and prints the result as JSON.
@@ -98,6 +105,26 @@ def test_library_path_may_contain_space(inside: Path, tmp_path: Path) -> None:
     assert faults.counters().by_kind[Operation.SYNC] == 1
     victim.close()
     faults.close()
+
+
+def test_missing_syncs_are_reported(faults: DiskFaults, inside: Path) -> None:
+    program = """
+import os
+other, new = (os.open(name, os.O_CREAT | os.O_WRONLY) for name in ("log-12", "new"))
+os.write(other, b"x")
+os.write(new, b"x")
+os.rename(os.path.abspath("new"), os.path.abspath("state"))
+os.unlink(os.path.abspath("log-12"))
+os.fsync(new)
+"""
+    environment = os.environ | faults.environment
+    subprocess.run([sys.executable, "-c", program], cwd=inside.parent, env=environment, check=True)
+    assert faults.sync_order_violations() == {
+        SyncViolation(Unsynced.OWN_CONTENTS, "state", Operation.RENAME, "state"),
+        SyncViolation(Unsynced.OTHER_CONTENTS, "log-#", Operation.RENAME, "state"),
+        SyncViolation(Unsynced.NEW_NAME, "state", Operation.REMOVE, "log-#"),
+        SyncViolation(Unsynced.REMOVAL, "log-#", Operation.SYNC, "state"),
+    }
 
 
 def test_operations_are_counted_by_kind(faults: DiskFaults, victim: Victim) -> None:

@@ -2,8 +2,10 @@
 
 import shutil
 
-from kvcluster.testing.chaos.storage_checks import check_sync_order
-from kvcluster.testing.disk_faults import Operation
+import pytest
+
+from kvcluster.testing.chaos.storage_checks import check_sync_order, is_exempt
+from kvcluster.testing.disk_faults import Operation, SyncViolation, Unsynced
 from kvcluster.testing.local_cluster import LocalCluster
 
 
@@ -29,4 +31,26 @@ def test_unsynced_removal_of_the_active_marker_is_reported(cluster: LocalCluster
     cluster.wait_for_convergence()
     check = check_sync_order(cluster)
     assert not check.passed
-    assert "closed was removed" in check.detail
+    assert "the removal of closed" in check.detail
+
+
+@pytest.mark.parametrize(
+    ("kind", "file", "operation", "target", "exempt"),
+    [
+        (Unsynced.OWN_CONTENTS, "spare-#", Operation.RENAME, "spare-#", True),
+        (Unsynced.OWN_CONTENTS, "segment-#", Operation.RENAME, "segment-#", False),
+        (Unsynced.OTHER_CONTENTS, "segment-#", Operation.RENAME, "CURRENT", True),
+        (Unsynced.OTHER_CONTENTS, "data.mdb", Operation.RENAME, "segment-#", True),
+        (Unsynced.OTHER_CONTENTS, "data.mdb", Operation.RENAME, "CURRENT", False),
+        (Unsynced.NEW_NAME, "CURRENT", Operation.REMOVE, "lock.mdb", False),
+        (Unsynced.NEW_NAME, "data.mdb", Operation.SYNC, "segment-#", False),
+        (Unsynced.REMOVAL, "data.mdb", Operation.SYNC, "segment-#", True),
+        (Unsynced.REMOVAL, "closed", Operation.REMOVE, "data.mdb", True),
+        (Unsynced.REMOVAL, "closed", Operation.SYNC, "data.mdb", False),
+        (Unsynced.REMOVAL, "closed", Operation.REMOVE, "segment-#", False),
+    ],
+)
+def test_exemption_must_match_every_field(
+    kind: Unsynced, file: str, operation: Operation, target: str, exempt: bool
+) -> None:
+    assert is_exempt(SyncViolation(kind, file, operation, target)) == exempt

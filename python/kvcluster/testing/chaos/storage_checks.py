@@ -3,26 +3,48 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
+from dataclasses import dataclass
+from fnmatch import fnmatchcase
 
 from kvcluster.errors import Timeout
 from kvcluster.process.timeline import Event
 from kvcluster.testing.chaos.faults import InjectedFault
 from kvcluster.testing.chaos.plan import FILE_CORRUPTION
 from kvcluster.testing.chaos.verdict import Check
+from kvcluster.testing.disk_faults import Operation, SyncViolation, Unsynced
 from kvcluster.testing.local_cluster import LocalCluster
 
-# Files that recovery does not need: caches, spares, quarantined files and obsolete checkpoints.
-_SYNC_EXEMPT = (
-    "changes",
-    "spare-",
-    "lock.mdb",
-    "damaged-",
-    "data.mdb was removed",
-    "closed was removed, but its directory was not synced before the removal of data.mdb",
+
+@dataclass(frozen=True, slots=True)
+class _Exemption:
+    """Matches the fields of a `SyncViolation`. Files are shell patterns."""
+
+    file: str
+    kind: Unsynced | None = None
+    operation: Operation = Operation.ANY
+    target: str = "*"
+
+    def covers(self, violation: SyncViolation) -> bool:
+        return (
+            fnmatchcase(violation.file, self.file)
+            and self.kind in (None, violation.kind)
+            and violation.operation in self.operation
+            and fnmatchcase(violation.target, self.target)
+        )
+
+
+_SYNC_EXEMPTIONS = (
+    # Recovery does not need caches, spares, locks or quarantined files.
+    _Exemption("changes*"),
+    _Exemption("spare-*"),
+    _Exemption("lock.mdb"),
+    _Exemption("damaged-*"),
+    # An obsolete checkpoint is removed with one sync at the end.
+    _Exemption("data.mdb", Unsynced.REMOVAL),
+    _Exemption("closed", Unsynced.REMOVAL, Operation.REMOVE, "data.mdb"),
 )
 # Files that must be durable before another is renamed. Unrelated files may still be unsynced.
 _DEPENDS_ON = {"CURRENT": "data.mdb"}
-_EARLY_RENAME = " was named before a sync of "
 # Enough data to trigger several checkpoints and exceed the log's size limit.
 _VALUES = 800
 _VALUE_BYTES = 10_000
@@ -99,10 +121,8 @@ def check_alarms(timeline: Iterable[Event], faults: Sequence[InjectedFault]) -> 
 
 def check_sync_order(cluster: LocalCluster) -> Check:
     """Checks that files were synced before a rename, and renames before they were relied on."""
-    messages = {
-        message for node in cluster.ids for message in cluster.disk(node).sync_order_violations()
-    }
-    violations = sorted(filter(_is_violation, messages))
+    found = {each for node in cluster.ids for each in cluster.disk(node).sync_order_violations()}
+    violations = sorted(str(each) for each in found if not is_exempt(each))
     return Check(
         "files are synced before they are renamed",
         not violations,
@@ -110,8 +130,8 @@ def check_sync_order(cluster: LocalCluster) -> Check:
     )
 
 
-def _is_violation(message: str) -> bool:
-    name, too_early, unsynced = message.partition(_EARLY_RENAME)
-    if too_early and unsynced not in ("it", _DEPENDS_ON.get(name)):
-        return False
-    return not message.startswith(_SYNC_EXEMPT)
+def is_exempt(violation: SyncViolation) -> bool:
+    """Returns whether a node recovers even if a power failure exposes the violation."""
+    if violation.kind is Unsynced.OTHER_CONTENTS:
+        return violation.file != _DEPENDS_ON.get(violation.target)
+    return any(exemption.covers(violation) for exemption in _SYNC_EXEMPTIONS)
