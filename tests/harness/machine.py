@@ -10,6 +10,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 from kvcluster.native.binaries import find_binary
+from tests.harness import ROOT
 from tests.harness.commands import run
 
 # Syncs are free on these file systems.
@@ -49,8 +50,7 @@ def describe_build(directory: Path) -> str:
 
 def _commit() -> str:
     def git(*args: str) -> str:
-        source = Path(__file__).resolve().parents[1]
-        return subprocess.run(["git", "-C", source, *args], capture_output=True, text=True).stdout
+        return subprocess.run(["git", "-C", ROOT, *args], capture_output=True, text=True).stdout
 
     # An earlier run may have changed the page and the README.
     modified = git("status", "--porcelain", "--untracked-files=no", ":!docs", ":!README.md")

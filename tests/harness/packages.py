@@ -31,8 +31,7 @@ def tool(name: str, *arguments: object, cwd: Path | None = None) -> str:
 def command_for(program: Path, *python_paths: Path) -> list[str]:
     """Returns the command that runs a source file, after installing the libraries of its language.
 
-    package.json, pom.xml and a Go program's go.mod list the libraries. Those of Ruby and PHP come
-    from Debian.
+    package.json, pom.xml and go.mod list the libraries. Those of Ruby and PHP come from Debian.
     """
     match program.suffix:
         case ".mjs":
@@ -40,7 +39,7 @@ def command_for(program: Path, *python_paths: Path) -> list[str]:
         case ".java":
             return ["java", "-cp", _compile_java(program.parent), program.stem]
         case ".go":
-            return [str(_build_go(program.parent))]
+            return [str(_build_go(program))]
         case ".py":
             return [*python(*python_paths), str(program)]
     return [{".rb": "ruby", ".php": "php"}[program.suffix], str(program)]
@@ -66,10 +65,10 @@ def _compile_java(sources: Path) -> str:
     return f"{classes}:{jars}/*"
 
 
-def _build_go(module: Path) -> Path:
+def _build_go(source: Path) -> Path:
     """Returns the program."""
-    program = _GO_DIR / module.parent.name / module.name
-    go(_GO_DIR, module, "build", "-o", program)
+    program = _GO_DIR / source.parent.name / source.stem
+    go(_GO_DIR, _HERE, "build", "-o", program, source)
     return program
 
 

@@ -1,4 +1,4 @@
-"""The servers under test: Redis and a three-node cluster."""
+"""The servers under test: Redis, a three-node cluster, and a load balancer for it."""
 
 from __future__ import annotations
 
@@ -35,6 +35,7 @@ class RedisServer(Server):
 # Starts an empty server.
 ServerFactory = Callable[[], AbstractContextManager[Server]]
 
+HAPROXY = "/usr/sbin/haproxy"  # The PATH of an ordinary user lacks this directory.
 # Disk speed is irrelevant to these tests.
 _TMPFS = Path("/dev/shm")
 
@@ -117,6 +118,19 @@ def three_node_cluster() -> Iterator[Server]:
         port = cluster.port(cluster.wait_for_leader())
         close_connections(port)  # Tests that count clients must not see those of LocalCluster.
         yield Server(port, ensure_running)
+
+
+@contextmanager
+def haproxy(backends: Sequence[int]) -> Iterator[int]:
+    """Runs a round-robin HAProxy for three local ports, and yields its port."""
+    environment = {f"NODE{node}_PORT": str(each) for node, each in enumerate(backends, start=1)}
+    config = Path(__file__).with_name("haproxy.cfg")
+    with (
+        free_port() as port,
+        Process(HAPROXY, "-f", config, env=environment | {"PORT": str(port)}) as proxy,
+    ):
+        wait_until_ready(proxy, port)
+        yield port
 
 
 def close_connections(port: int) -> None:

@@ -11,30 +11,23 @@ from kvcluster.text.tables import table
 from tests.campaigns.compatibility.agent_frameworks import FRAMEWORKS, run_framework
 from tests.campaigns.compatibility.checks import CheckFactory, run_checks
 from tests.campaigns.compatibility.client_differences import NOTE, REASONS
-from tests.campaigns.compatibility.cluster_clients import CLUSTER_CLIENTS, run_cluster_client
 from tests.campaigns.compatibility.comparison import comparison_checks
 from tests.campaigns.compatibility.comparison_commands import COMPARISONS
 from tests.campaigns.compatibility.job_libraries import LIBRARIES, library_checks
 from tests.campaigns.compatibility.juicefs import JUICEFS_MODES, JUICEFS_TITLE, run_juicefs
-from tests.campaigns.compatibility.load_balancer import APPLICATIONS, run_application
 from tests.campaigns.compatibility.migration import SOURCES, run_migration
 from tests.campaigns.compatibility.outcomes import PartResult
 from tests.campaigns.compatibility.page import SUMMARY_HEADINGS, Section, page, summary
+from tests.campaigns.compatibility.rolling_kills import PROGRAMS, run_rounds
 from tests.campaigns.compatibility.runner import run_client_suite, run_suite
 from tests.campaigns.compatibility.script_comparison import (
     SCRIPT_PARTS,
     SCRIPTS_TITLE,
     script_checks,
 )
-from tests.campaigns.compatibility.sentinel_clients import SENTINEL_CLIENTS, run_sentinel_client
 from tests.campaigns.compatibility.size_cases import FAMILIES
 from tests.campaigns.compatibility.size_checks import size_checks
 from tests.campaigns.compatibility.sources import RESP_REPOSITORY
-from tests.campaigns.compatibility.subscriber_outages import (
-    FAULTS,
-    SUBSCRIBERS_TITLE,
-    run_subscribers,
-)
 from tests.campaigns.compatibility.suites import ClientSuite, suites
 from tests.harness import BUILD, ROOT
 from tests.harness.failures import FAILURES
@@ -50,10 +43,9 @@ _OWN_SUITES = {
     "scripts": (SCRIPTS_TITLE, SCRIPT_PARTS),
     "size": ("Commands at scale", list(FAMILIES)),
     "libraries": ("Job libraries at scale", list(LIBRARIES)),
-    "haproxy": ("Applications behind HAProxy", list(APPLICATIONS)),
-    "sentinel": ("Sentinel clients that read from replicas", list(SENTINEL_CLIENTS)),
-    "cluster": ("Redis Cluster clients", list(CLUSTER_CLIENTS)),
-    "subscribers": (SUBSCRIBERS_TITLE, list(FAULTS)),
+    "haproxy": ("Applications behind HAProxy", list(PROGRAMS["haproxy"])),
+    "sentinel": ("Sentinel clients that read from replicas", list(PROGRAMS["sentinel"])),
+    "cluster": ("Redis Cluster clients", list(PROGRAMS["cluster"])),
     "juicefs": (JUICEFS_TITLE, list(JUICEFS_MODES)),
     "agents": ("Agent frameworks while leaders are killed", list(FRAMEWORKS)),
     "migration": ("Migration from Redis and back", list(SOURCES)),
@@ -91,7 +83,7 @@ def _parse_arguments() -> argparse.Namespace:
     )
     trial = parser.add_argument_group(f"trial runs of {', '.join(_OWN_SUITES)} (no page update)")
     trial.add_argument("--scale", type=float, default=1.0, help="fraction of the full size")
-    trial.add_argument("--part", help="run one command family, library, program, fault or source")
+    trial.add_argument("--part", help="run one command family, library, program or source")
     trial.add_argument("--on-redis", action="store_true", help="test Redis instead of a cluster")
     arguments = parser.parse_args()
     arguments.is_trial = arguments.scale != 1 or arguments.part or arguments.on_redis
@@ -105,12 +97,8 @@ def _parse_arguments() -> argparse.Namespace:
 
 
 def _run_own_part(name: str, part: str, arguments: argparse.Namespace) -> PartResult:
-    if name == "haproxy":
-        return run_application(part, _WORK_DIR, _log, on_redis=arguments.on_redis)
-    if name == "sentinel":
-        return run_sentinel_client(part, _WORK_DIR, _log)
-    if name == "cluster":
-        return run_cluster_client(part, _WORK_DIR, _log)
+    if name in PROGRAMS:
+        return run_rounds(name, part, _WORK_DIR, _log, on_redis=arguments.on_redis)
     if name == "juicefs":
         return run_juicefs(part, _WORK_DIR, arguments.scale, _log)
     if name == "agents":
@@ -132,8 +120,6 @@ def _run(name: str, arguments: argparse.Namespace) -> Section:
     if name in _OWN_SUITES:
         title, parts = _OWN_SUITES[name]
         selected = [arguments.part] if arguments.part else parts
-        if name == "subscribers":
-            return run_subscribers(selected, _WORK_DIR, _log)
         units = [_run_own_part(name, part, arguments) for part in selected]
         return Section(title, "-", units, f"Tested: {', '.join(selected)}.")
     _log(f"fetching {name}")

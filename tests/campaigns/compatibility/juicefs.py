@@ -19,14 +19,13 @@ from kvcluster import LocalCluster
 from kvcluster.testing.waiting import wait_until
 from tests.campaigns.compatibility.checks import CheckError
 from tests.campaigns.compatibility.juicefs_files import DIRECTORIES, Writer, differences
-from tests.campaigns.compatibility.load_balancer import haproxy
 from tests.campaigns.compatibility.outcomes import Outcome, PartResult
 from tests.campaigns.compatibility.runner import Log
 from tests.harness import CommandError, HarnessError
 from tests.harness.commands import UNSHARE, python, run
 from tests.harness.packages import install_python
 from tests.harness.processes import Process, in_background
-from tests.harness.servers import local_cluster
+from tests.harness.servers import haproxy, local_cluster
 
 _VERSION = "1.4.2"
 JUICEFS_TITLE = f"JuiceFS {_VERSION} while nodes are killed"

@@ -42,15 +42,18 @@ def main(
 ) -> None:
     """Measure how long each library is out after a fault.
 
-    The exit code is 1 if a client of the proxy is out for over 10 s or loses a write, or if a
-    rolling restart repeats a write or causes more than one error for a connection.
+    The exit code is 1 if a client of the proxy is out for over 10 s or loses a write, if a
+    rolling restart repeats a write or causes more than one error for a connection, or if a directly
+    connected subscriber exits or is out for over 60 s.
     """
     folder = output or Path("build", time.strftime("outages-%Y%m%d-%H%M%S"))
     if not (names := [name for name in _TRIALS if re.search(only, name)]):
         raise typer.BadParameter(f"no trial matches {only}")
-    commands = json.dumps(clients.install())
+    everyone = clients.install()
+    subscribers = clients.subscribers(everyone)
 
     def run(name: str) -> Any:
+        commands = json.dumps(subscribers if name.startswith("direct/") else everyone)
         argv = *UNSHARE, *python(), "-m", trial.__name__, *name.split("/"), commands, rate
         with process_in(folder / name, *argv) as process:
             if process.child.wait() != 0:

@@ -37,7 +37,7 @@ def install() -> Commands:
         "ioredis 5": ["env", "IOREDIS=ioredis-5", *command_for(PROGRAMS / "ioredis.mjs")],
         "ioredis 6": command_for(PROGRAMS / "ioredis.mjs"),
         "node-redis": command_for(PROGRAMS / "node_redis.mjs"),
-        "go-redis": command_for(PROGRAMS / "go_redis/main.go"),
+        "go-redis": command_for(PROGRAMS / "go_redis.go"),
         "Lettuce": command_for(PROGRAMS / "LettuceClient.java"),
         "phpredis": command_for(PROGRAMS / "phpredis.php"),
         "redis-rb": command_for(PROGRAMS / "redis_rb.rb"),
@@ -52,6 +52,13 @@ def install() -> Commands:
     for name, argv in libraries.items():
         commands[f"{name} subscriber"] = {"subscribe": [*argv, "subscribe"]}
     return commands
+
+
+def subscribers(commands: Commands) -> Commands:
+    """Returns the subscribers, and adds Redisson's, which can only connect to one host."""
+    redisson = {"subscribe": command_for(PROGRAMS / "RedissonSubscriber.java")}
+    others = {name: roles for name, roles in commands.items() if "subscribe" in roles}
+    return others | {"Redisson subscriber": redisson}
 
 
 def environment(hosts: Sequence[str], *, has_timeouts: bool) -> dict[str, str]:

@@ -11,11 +11,11 @@ from pathlib import Path
 
 from tests.harness.jobs.balancer import Balancer
 from tests.harness.jobs.stores import PASSWORD, REDIS_PORT, SENTINEL_PORT, SERVICE
+from tests.harness.servers import HAPROXY
 
 # The default of redis-ha for min-replicas-max-lag.
 MAX_LAG_SECONDS = 5
 
-_HAPROXY = "/usr/sbin/haproxy"  # The PATH of an ordinary user lacks this directory.
 _FILE = Path("haproxy.cfg")
 _DEFAULTS = """\
 global
@@ -52,7 +52,7 @@ class RedisProxy(Balancer):
                 *self._servers(SENTINEL_PORT),
             ]
         _FILE.write_text(_DEFAULTS + "\n".join([*lines, ""]))
-        return [_HAPROXY, "-db", "-f", str(_FILE)]
+        return [HAPROXY, "-db", "-f", str(_FILE)]
 
     def _servers(self, port: int) -> list[str]:
         return [f"server node{node} {host}:{port}" for host, node in self._nodes.items()]

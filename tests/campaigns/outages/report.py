@@ -1,4 +1,4 @@
-"""The tables of docs/results/outages.md, and the requirements for the proxy."""
+"""The tables of docs/results/outages.md, and the requirements that its trials must meet."""
 
 from __future__ import annotations
 
@@ -23,6 +23,11 @@ TABLES = {
     "Behind a plain Service": {
         **{f"service/{fault}": title for fault, title in _FAULTS.items()},
         "timeouts/dead-host": "Dead host, with timeouts",
+    },
+    "Subscribers of one node": {
+        "direct/followers-killed": "Followers killed",
+        "direct/others-paused": "Other nodes frozen",
+        "direct/leader-cut-off": "Cut off",
     },
     "Redis behind HAProxy": {
         "haproxy-10/dead-host": "Dead host, Sentinel at 10 s",
@@ -75,6 +80,10 @@ def violations(results: Results) -> Iterator[str]:
             has_repeated = result.repeated and client not in JOB_LIBRARIES
             is_disturbed = trial == "proxy/restart" and (result.errors > 1 or has_repeated)
             if result.lost or is_disturbed or (_is_slow(result) and not is_excused):
+                yield f"{trial}: {client}: {_cell(trial, result)}"
+    for trial in TABLES["Subscribers of one node"].keys() & results.keys():
+        for client, result in results[trial].items():
+            if result.seconds is None or result.seconds > LIMIT_SECONDS or result.has_exited:
                 yield f"{trial}: {client}: {_cell(trial, result)}"
 
 

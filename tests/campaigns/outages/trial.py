@@ -16,7 +16,7 @@ from pathlib import Path
 
 from kvcluster.errors import Timeout
 from kvcluster.testing.waiting import wait_until
-from tests.campaigns.outages import latency, redis_proxy
+from tests.campaigns.outages import latency, majority, redis_proxy
 from tests.campaigns.outages.clients import Client, Commands, environment, read_outputs
 from tests.campaigns.outages.service import Service
 from tests.harness import HarnessError
@@ -101,7 +101,7 @@ def _start_store(stack: ExitStack, setup: str) -> Store:
         return RedisStore(
             stack, Path.cwd(), down_after_s=int(seconds), max_lag_s=redis_proxy.MAX_LAG_SECONDS
         )
-    return ClusterStore(stack, Path.cwd(), chart_flags())
+    return ClusterStore(stack, Path.cwd(), () if setup == "direct" else chart_flags())
 
 
 class _Trial:
@@ -111,7 +111,7 @@ class _Trial:
         self.store = _start_store(stack, setup)
         self.node = wait_for(self.store.healthy_primary, "the store to start")
         self._hosts = list(self.store.hosts.values())
-        self._has_timeouts = setup == "timeouts"
+        self._setup = setup
         self._service: Service | None = None
         self._proxy: Balancer | None = None
         self._clients: dict[str, Client] = {}
@@ -122,6 +122,8 @@ class _Trial:
             self.node = self._proxy.current_node()
         elif setup.startswith("haproxy"):
             self._proxy, self._hosts = redis_proxy.RedisProxy(stack, self.store), [Balancer.HOST]
+        elif setup == "direct":
+            self._hosts = [self.store.hosts[self.node]]
         elif isinstance(self.store, ClusterStore):
             self._service, self._hosts = Service(stack, self.store, {self.node}), [Service.HOST]
         self._lead()
@@ -129,7 +131,7 @@ class _Trial:
     def run(
         self, stack: ExitStack, fault: str, commands: Commands, rate: float
     ) -> dict[str, Result]:
-        env = environment(self._hosts, has_timeouts=self._has_timeouts)
+        env = environment(self._hosts, has_timeouts=self._setup == "timeouts")
         for name, roles in commands.items():
             self._clients[name] = Client(stack, Path(name), roles, env, self._published)
         clients = self._clients.values()
@@ -145,7 +147,10 @@ class _Trial:
             if self._proxy and self._proxy.current_node() != self.node:
                 raise HarnessError("the proxy moved the clients before the fault")
             self._select(self.store.hosts)
-            outages = self._restart_nodes() if fault == "restart" else self._fail(fault)
+            if self._setup == "direct":
+                outages = self._lose_majority(fault)
+            else:
+                outages = self._restart_nodes() if fault == "restart" else self._fail(fault)
             _run_for(_SETTLE_SECONDS)
             # A client must also survive the return of the node.
             recovered = [name for name, (seconds, _) in outages.items() if seconds is not None]
@@ -218,6 +223,22 @@ class _Trial:
         wait_for(self.store.healthy_primary, "the store to recover")
         self._failed_node = None
         return outages
+
+    def _lose_majority(self, fault: str) -> _Outages:
+        """Runs outages of each length in turn. A client's longest time after them counts."""
+        assert isinstance(self.store, ClusterStore)
+        longest = dict.fromkeys(self._clients, 0.0)
+        for seconds in majority.SECONDS:
+            with majority.lost(self.store, self.node, fault, seconds):
+                _run_for(seconds)
+            since = _mark("the fault ends")
+            self._await_clients(since, longest)
+            longest = {
+                name: max(earlier, back - since)
+                for name, earlier in longest.items()
+                if (back := self._clients[name].history.back_at(since)) is not None
+            }
+        return {name: (longest.get(name), self._errors(name, 0)) for name in self._clients}
 
     def _restart_nodes(self) -> _Outages:
         """Restarts each node. The proxy's current node is next, unless it has been restarted."""

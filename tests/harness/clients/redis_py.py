@@ -1,5 +1,3 @@
-"""The additional role `listen` is a subscriber that exits when redis-py raises an error."""
-
 import math
 import sys
 from typing import Any
@@ -17,16 +15,12 @@ def connect(**options: Any) -> Any:
     return redis.Redis(str(URL.hostname), URL.port or 6379, password=URL.password, **options)
 
 
-def listen() -> None:
-    with client.pubsub(ignore_subscribe_messages=True) as subscriber:
-        subscriber.subscribe("news")
-        for message in subscriber.listen():
-            print(message["data"].decode())
-
-
 def listen_until_error() -> None:
     try:
-        listen()
+        with client.pubsub(ignore_subscribe_messages=True) as subscriber:
+            subscriber.subscribe("news")
+            for message in subscriber.listen():
+                print(message["data"].decode())
     except redis.RedisError as error:
         print(f"error: {error!r}")
 
@@ -36,6 +30,4 @@ if ROLE == "write":
     write_each_line(lambda number: client.rpush(sys.argv[2], number))
 else:
     client = connect(**(TIMEOUTS and TIMEOUTS | {"socket_timeout": None}))
-    if ROLE == "listen":
-        listen()
     wait_until(listen_until_error, "the end of the test", timeout=math.inf, interval=0.1)

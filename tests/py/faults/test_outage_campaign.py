@@ -35,9 +35,12 @@ def test_later_error_prolongs_the_outage() -> None:
         ("proxy/restart", Result(1, errors=2), True),
         ("proxy/restart", Result(1, repeated=1), True),
         ("service/dead-host", Result(None, lost=1), False),
+        ("direct/others-paused", Result(59, errors=5), False),
+        ("direct/others-paused", Result(None), True),
+        ("direct/others-paused", Result(1, has_exited=True), True),
     ],
 )
-def test_requirements_apply_to_the_proxy(trial: str, result: Result, *, fails: bool) -> None:
+def test_requirements_depend_on_the_setup(trial: str, result: Result, *, fails: bool) -> None:
     assert any(violations({trial: {"library": result}})) == fails
 
 

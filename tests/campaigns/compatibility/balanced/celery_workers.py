@@ -1,30 +1,17 @@
-"""Two Celery workers run chords and answer broadcasts. A second argument starts a worker."""
-
-import sys
+"""Two Celery workers run chords and answer broadcasts."""
 
 import celery
 import redis
 
 from kvcluster.testing.waiting import wait_until
 from tests.campaigns.compatibility.balanced.rounds import TIMEOUT_SECONDS, URL, rounds
-from tests.harness.processes import Process
+from tests.harness.jobs.celery_results import application, worker
 
 WORKERS = ["a@test", "b@test"]
 TASKS = 20
 
-app = celery.Celery(broker=URL, backend=URL)
-
-
-def _double(number: int) -> int:
-    return 2 * number
-
-
-def _collect(results: list[int]) -> list[int]:
-    return results
-
-
-double = app.task(_double, name="double")
-collect = app.task(_collect, name="collect")
+app = application(URL)
+double, collect = app.tasks["double"], app.tasks["collect"]
 
 
 def responding_workers() -> list[str]:
@@ -41,25 +28,15 @@ def check(round_number: int) -> None:
     result = celery.chord([double.s(number) for number in numbers])(collect.s())
     assert result.get(TIMEOUT_SECONDS) == [2 * number for number in numbers]
     # Each worker has a queue of its own, which shows that both still consume.
-    for worker in WORKERS:
-        assert double.apply_async([21], queue=worker).get(TIMEOUT_SECONDS) == 42
+    for name in WORKERS:
+        assert double.apply_async([21], queue=name).get(TIMEOUT_SECONDS) == 42
     statistics = app.control.inspect(WORKERS, timeout=TIMEOUT_SECONDS).stats()
-    executions = sum(statistics[worker]["total"]["double"] for worker in WORKERS)
+    executions = sum(statistics[name]["total"]["double"] for name in WORKERS)
     assert executions == round_number * (TASKS + len(WORKERS)), executions
 
 
-def main() -> None:
-    with Process(*sys.orig_argv, WORKERS[0]), Process(*sys.orig_argv, WORKERS[1]):
+if __name__ == "__main__":
+    first, second = (worker(URL, f"--hostname={n}", f"--queues=celery,{n}") for n in WORKERS)
+    with first, second:
         for round_number in rounds():
             check(round_number)
-
-
-def run_worker(name: str) -> None:
-    app.worker_main(["worker", "--concurrency=1", f"--hostname={name}", f"--queues=celery,{name}"])
-
-
-if __name__ == "__main__":
-    if len(sys.argv) > 2:
-        run_worker(sys.argv[2])
-    else:
-        main()

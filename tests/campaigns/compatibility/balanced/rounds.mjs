@@ -1,4 +1,4 @@
-// The protocol between a program and load_balancer.py.
+// The protocol between a program and rolling_kills.py.
 
 import { createInterface } from "node:readline";
 import { setTimeout } from "node:timers/promises";

@@ -12,11 +12,10 @@ from kvcluster import LocalCluster
 from kvcluster.testing.waiting import wait_until
 from tests.campaigns.compatibility.checks import CheckError
 from tests.campaigns.compatibility.conversations.conversation import Conversation, Framework
-from tests.campaigns.compatibility.load_balancer import haproxy
 from tests.campaigns.compatibility.outcomes import outcome_line
 from tests.harness.failures import FAILURES
 from tests.harness.processes import in_background
-from tests.harness.servers import local_cluster
+from tests.harness.servers import haproxy, local_cluster
 
 _CONVERSATIONS = 3  # One for each node.
 _KILLS = 5

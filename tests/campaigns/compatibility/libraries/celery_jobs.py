@@ -5,21 +5,18 @@ import sys
 import celery
 from celery.contrib.testing.worker import start_worker
 
-
-def double(number: int) -> int:
-    return 2 * number
+from tests.harness.jobs.celery_results import application
 
 
 def main(port: int, count: int) -> None:
     url = f"redis://127.0.0.1:{port}"
-    app = celery.Celery(broker=url, backend=url)
+    app = application(url)
     app.conf.worker_prefetch_multiplier = 0
-    task = app.task(double)
-    group = celery.group(task.s(n) for n in range(count)).apply_async()
+    group = celery.group(app.tasks["double"].s(n) for n in range(count)).apply_async()
     with start_worker(app, perform_ping_check=False):
         assert group.get() == [2 * n for n in range(count)]
     # A second application has no cached results.
-    stored = celery.Celery(backend=url).backend.get_many([result.id for result in group.results])
+    stored = application(url).backend.get_many([result.id for result in group.results])
     assert len(list(stored)) == count
 
 

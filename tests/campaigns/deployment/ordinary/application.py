@@ -15,28 +15,15 @@ from contextlib import closing
 from functools import partial
 from pathlib import Path
 
-import celery
 import redis
 from redis.backoff import NoBackoff
 from redis.retry import Retry
 
-from tests.harness.commands import python
-from tests.harness.processes import Process, in_background
+from tests.harness.jobs.celery_results import EXPIRY_SECONDS, application, worker
+from tests.harness.processes import in_background
 
 URLS = os.environ["REDIS_URLS"].split(",")
 USERS = 10_000
-# Sessions and job results expire after this time, so the data then stops growing.
-EXPIRY_SECONDS = 600
-
-app = celery.Celery(broker=URLS[1], backend=URLS[1])
-app.conf.update(result_expires=EXPIRY_SECONDS)
-
-
-def double(number: int) -> int:
-    return 2 * number
-
-
-task = app.task(name="double")(double)
 
 
 def connect(url: str) -> redis.Redis:
@@ -46,7 +33,10 @@ def connect(url: str) -> redis.Redis:
 
 
 def sessions(url: str, stop: threading.Event) -> int:
-    """Reads three sessions per second on one connection, and writes each one back."""
+    """Reads three sessions per second on one connection, and writes each one back.
+
+    Sessions expire like job results, so the data stops growing.
+    """
     count = 0
     with connect(url) as client:
         connection_id = client.client_id()
@@ -71,7 +61,7 @@ def short_connections(stop: threading.Event) -> int:
 
 def jobs(stop: threading.Event) -> int:
     """Runs one job per second, and checks its result."""
-    count = 0
+    count, task = 0, application(URLS[1]).tasks["double"]
     while not stop.wait(1):
         assert task.delay(count).get(timeout=120) == 2 * count
         count += 1
@@ -93,7 +83,6 @@ def idle_subscriber(url: str, stop: threading.Event) -> int:
 
 def main(seconds: float) -> None:
     log = Path("worker.txt")
-    command = *python(), "-m", "celery", "--app", f"{__package__}.application", "worker"
     parts: dict[str, list[Callable[[threading.Event], int]]] = {
         "session requests": [partial(sessions, url) for url in URLS],
         "short connections": [short_connections],
@@ -101,7 +90,7 @@ def main(seconds: float) -> None:
         "idle subscribers": [partial(idle_subscriber, url) for url in URLS],
     }
     with (
-        Process(*command, "--concurrency=1", log=log, group=True),
+        worker(URLS[1], log=log, group=True),
         in_background(*itertools.chain(*parts.values())) as futures,
     ):
         wait(futures, seconds, return_when=FIRST_EXCEPTION)

@@ -1,4 +1,4 @@
-module client
+module kvcluster/tests/harness
 
 go 1.26.0
 

@@ -1,8 +1,14 @@
-"""Runs applications through a round-robin HAProxy while each node is killed in turn.
+"""Runs applications and clients while each node is killed in turn.
 
-Each program in `balanced/` takes HAProxy's port, and keeps its workers and clients for the whole
-run. It reads a round number from standard input, checks the application, prints `ok` and waits for
-the next round. It exits if a check fails. Nodes are killed between rounds.
+Each program keeps its workers and clients for the whole run. It reads a round number from standard
+input, makes its checks, prints `ok` and waits for the next round. It exits if a check fails. Nodes
+are killed between rounds.
+
+- An application in `balanced/` takes the port of a round-robin HAProxy.
+- A Sentinel client in `sentinel/` takes the ports of the nodes. In each round, it writes to the
+  master and reads the value from a replica.
+- A Redis Cluster client in `cluster/` takes the same ports. In each round, it runs commands, a
+  transaction and a script, and receives a message from a sharded channel.
 """
 
 from __future__ import annotations
@@ -11,7 +17,7 @@ import select
 import subprocess
 import time
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager, suppress
+from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 
 from tests.campaigns.compatibility.outcomes import Outcome, PartResult
@@ -20,29 +26,38 @@ from tests.campaigns.compatibility.sources import build_go_program
 from tests.harness import ROOT
 from tests.harness.packages import command_for
 from tests.harness.pops import wait_for_pending_pops
-from tests.harness.processes import Process, free_port
-from tests.harness.servers import (
-    close_connections,
-    local_cluster,
-    redis_server,
-    wait_until_ready,
-)
+from tests.harness.processes import Process
+from tests.harness.servers import close_connections, haproxy, local_cluster, redis_server
 
-_PROGRAMS = Path(__file__).resolve().parent / "balanced"
+_HERE = Path(__file__).resolve().parent
 _EXPORTER = "github.com/oliver006/redis_exporter@v1.99.0"
-_HAPROXY = "/usr/sbin/haproxy"
 _ROUND_TIMEOUT_SECONDS = 120
 
-APPLICATIONS = {
-    "socket.io": "socket_io.mjs",
-    "bullmq": "bullmq_workers.mjs",
-    "sidekiq": "sidekiq_workers.rb",
-    "celery": "celery_workers.py",
-    "redis-py-cache": "redis_py_cache.py",
-    "redisson": "RedissonLocks.java",
-    "spring-session": "SpringSession.java",
-    "rate-limiter-flexible": "rate_limiter.mjs",
-    "redis_exporter": "exporter.py",
+# The programs of each suite.
+PROGRAMS = {
+    "haproxy": {
+        "socket.io": "balanced/socket_io.mjs",
+        "bullmq": "balanced/bullmq_workers.mjs",
+        "sidekiq": "balanced/sidekiq_workers.rb",
+        "celery": "balanced/celery_workers.py",
+        "redis-py-cache": "balanced/redis_py_cache.py",
+        "redisson": "balanced/RedissonLocks.java",
+        "spring-session": "balanced/SpringSession.java",
+        "rate-limiter-flexible": "balanced/rate_limiter.mjs",
+        "redis_exporter": "balanced/exporter.py",
+    },
+    "sentinel": {
+        "predis": "sentinel/predis.php",
+        "redis-rb": "sentinel/redis_rb.rb",
+        "ioredis": "sentinel/ioredis.mjs",
+        "redis-py": "sentinel/redis_py.py",
+    },
+    "cluster": {
+        "redis-py": "cluster/redis_py.py",
+        "ioredis": "cluster/ioredis.mjs",
+        "go-redis": "cluster/go_redis.go",
+        "jedis": "cluster/JedisClient.java",
+    },
 }
 
 # The node that is down in each round. Every node is killed, so the leader is killed at least once.
@@ -58,24 +73,18 @@ _ROUNDS = {
 _Backends = tuple[Sequence[int], Callable[[int | None], None]]
 
 
-def run_application(name: str, work_dir: Path, log: Log, *, on_redis: bool) -> PartResult:
-    """Runs an application on an empty cluster."""
-    with (
-        _redis_backends() if on_redis else cluster_backends() as (ports, take_down),
-        haproxy(ports) as port,
-    ):
-        command = [*command_for(_PROGRAMS / APPLICATIONS[name]), str(port)]
-        if name == "redis_exporter":
-            command.append(str(build_go_program(work_dir, _EXPORTER)))
-        return run_rounds(name, command, take_down, work_dir / f"haproxy-{name}.log", log)
-
-
-def run_rounds(
-    name: str, command: list[str], take_down: Callable[[int | None], None], output: Path, log: Log
-) -> PartResult:
-    """Runs a program through all rounds. The rounds after a failure count as failed."""
+def run_rounds(suite: str, name: str, work_dir: Path, log: Log, *, on_redis: bool) -> PartResult:
+    """Runs a program on an empty cluster. The rounds after a failure count as failed."""
+    command = command_for(_HERE / PROGRAMS[suite][name])
+    extra = [build_go_program(work_dir, _EXPORTER)] if name == "redis_exporter" else []
+    output = work_dir / f"{suite}-{name}.log"
     output.unlink(missing_ok=True)
-    with Process(*command, cwd=ROOT, log=output, pipes=True, group=True) as program:
+    with ExitStack() as stack:
+        ports, take_down = stack.enter_context(_redis() if on_redis else _cluster(suite))
+        if suite == "haproxy":
+            ports = [stack.enter_context(haproxy(ports))]
+        program = Process(*command, *ports, *extra, cwd=ROOT, log=output, pipes=True, group=True)
+        stack.enter_context(program)
         for index, (title, node) in enumerate(_ROUNDS.items()):
             take_down(node)
             start_time = time.monotonic()
@@ -100,18 +109,8 @@ def _run_round(program: subprocess.Popen[bytes], number: int) -> str | None:
 
 
 @contextmanager
-def haproxy(backends: Sequence[int]) -> Iterator[int]:
-    environment = {f"NODE{node}_PORT": str(each) for node, each in enumerate(backends, start=1)}
-    with free_port() as port:
-        environment["PORT"] = str(port)
-        with Process(_HAPROXY, "-f", "haproxy.cfg", cwd=_PROGRAMS, env=environment) as proxy:
-            wait_until_ready(proxy, port)
-            yield port
-
-
-@contextmanager
-def cluster_backends(options: dict[str, str | int] | None = None) -> Iterator[_Backends]:
-    with local_cluster(options) as cluster:
+def _cluster(suite: str) -> Iterator[_Backends]:
+    with local_cluster({"cluster-enabled": True} if suite == "cluster" else None) as cluster:
 
         def take_down(node: int | None) -> None:
             for stopped in set(cluster.ids) - set(cluster.running):
@@ -128,7 +127,7 @@ def cluster_backends(options: dict[str, str | int] | None = None) -> Iterator[_B
 
 
 @contextmanager
-def _redis_backends() -> Iterator[_Backends]:
+def _redis() -> Iterator[_Backends]:
     """One Redis replaces all nodes, to validate the programs. A kill closes its connections."""
     with redis_server() as server:
 
