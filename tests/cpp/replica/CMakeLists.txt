@@ -27,5 +27,6 @@ kv_test(replica
     rehearser_test.cpp
     replica_events_test.cpp
     replica_test.cpp
+    retries_test.cpp
     divergence_check_test.cpp
   DEPENDS replica)

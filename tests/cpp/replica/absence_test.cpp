@@ -263,5 +263,112 @@ TEST(Absence, LeaderDeclinesWritesUntilTheMemberAcknowledges) {
   EXPECT_EQ(cluster.finish(2, write).reply, kv::Reply::integer(1));
 }
 
+TEST(Absence, ReelectedLeaderNeedsAnAcknowledgementOfItsNewTerm) {
+  Absences cluster;
+  const ContactAck old_ack{cluster.at(1).core().term(), ContactReport::kNewTerm};
+  std::uint64_t write = 0;
+  cluster.intercept<ContactAck>([&] {
+    cluster.make_leader(2);
+    cluster.make_leader(1);
+    ASSERT_TRUE(cluster.at(1).receive(cluster.now(), NodeId(3), old_ack));
+    write = cluster.submit(3, {"INCR", "n"});
+    cluster.run_ms(300);
+  });
+  EXPECT_FALSE(cluster.completions.contains(write));
+  EXPECT_EQ(cluster.finish(3, write).reply, kv::Reply::integer(1));
+}
+
+TEST(Absence, LeaderReportsAReturnAndItsAcknowledgementAtOnce) {
+  Absences cluster;
+  const auto reports_after = [&](const ContactAck& ack) {
+    EXPECT_TRUE(cluster.at(1).receive(cluster.now(), NodeId(2), ack));
+    return cluster.intercept<ContactReport>([&] { cluster.iterate(1); });
+  };
+  cluster.isolate(2);
+  cluster.run_ms(1000);
+  EXPECT_TRUE(cluster.intercept<ContactReport>([&] { cluster.iterate(1); }).empty());
+  const ContactReport report = reports_after({}).at(0);
+  EXPECT_FALSE(report.is_ongoing);
+  const auto reports = reports_after({report.term, report.sequence});
+  ASSERT_EQ(reports.size(), 2U);
+  EXPECT_EQ(reports[0].sequence, 0U);
+}
+
+TEST(Absence, MemberActsOnceOnEachCurrentReport) {
+  using std::chrono::milliseconds;
+  struct Report {
+    int term = 0;  // relative to the current term
+    std::uint64_t sequence = 0;
+    int absence_ms = 0;
+    int missed_ms = 0;  // of the service before the term
+  };
+  struct Case {
+    const char* name;
+    std::vector<Report> reports;
+    int outages;
+    int long_absences;
+  };
+  for (const Case& each :
+       std::vector<Case>{{"short", {{0, 2, 600}}, 1, 0},
+                         {"repeated", {{0, 2, 3000}, {0, 2, 3000}}, 1, 1},
+                         {"from a former leader", {{1, 1}, {0, 2, 3000}}, 0, 0},
+                         {"new term after a long absence", {{0, 2, 3000}, {1, 1}}, 1, 1},
+                         {"in two terms", {{1, 1, 0, 1500}, {1, 2, 1500}}, 1, 1},
+                         {"with contact in between", {{1, 1, 0, 1500}, {1, 0}, {1, 2, 1500}}, 1, 0},
+                         {"one gap in two reports", {{1, 1, 0, 1500}, {2, 1, 0, 1500}}, 0, 0},
+                         {"from a leader that knows less", {{1, 2, 3000, -3000}}, 1, 1}}) {
+    Absences cluster;
+    const Term term = cluster.at(2).core().term();
+    const WallMillis wall = cluster.wall();
+    const ServiceState& service = cluster.at(2).service();
+    int outages = 0;
+    int long_absences = 0;
+    for (const Report& report : each.reports) {
+      cluster.advance_clock_ms(1);
+      const WallMillis served = wall + static_cast<WallMillis>(report.missed_ms);
+      ASSERT_TRUE(cluster.at(2).receive(
+          cluster.now(), NodeId(1),
+          ContactReport{Term(term.value() + static_cast<std::uint64_t>(report.term)),
+                        report.sequence, milliseconds(report.absence_ms), served, served}));
+      if (service.outage_ended_at() == cluster.now()) ++outages;
+      if (service.long_absence_ended_at() == cluster.now()) ++long_absences;
+    }
+    EXPECT_EQ(outages, each.outages) << each.name;
+    EXPECT_EQ(long_absences, each.long_absences) << each.name;
+  }
+}
+
+TEST(Absence, MemberThatIsElectedIsNoLongerAbsent) {
+  Absences cluster;
+  const ContactReport ongoing{
+      .term = cluster.at(1).core().term(), .sequence = 2, .is_ongoing = true};
+  cluster.intercept<ContactReport>([&] {
+    ASSERT_TRUE(cluster.at(2).receive(cluster.now(), NodeId(1), ongoing));
+    cluster.make_leader(2);
+  });
+  EXPECT_TRUE(cluster.at(2).service().has_leader());
+}
+
+TEST(Absence, MemberThatStartsWithoutAMajorityIsNotAbsent) {
+  Absences cluster;
+  cluster.crash(2);
+  for (const std::uint64_t id : {1U, 3U}) cluster.isolate(id);
+  cluster.start(2);
+  cluster.run_ms(4000);
+  for (const std::uint64_t id : {1U, 3U}) cluster.heal(id);
+  cluster.run_ms(1000);
+  EXPECT_EQ(cluster.restarted(), Ids{});
+}
+
+TEST(Absence, HearingAnotherFollowerIsNoContact) {
+  Absences cluster;
+  cluster.isolate(2);
+  for (int i = 0; i < 10; ++i) {
+    ASSERT_TRUE(cluster.at(2).receive(cluster.now(), NodeId(3), ContactAck{}));
+    cluster.run_ms(100);
+  }
+  EXPECT_TRUE(cluster.at(2).service().is_overdue(cluster.now() - std::chrono::milliseconds(700)));
+}
+
 }  // namespace
 }  // namespace kvcluster::replica

@@ -84,5 +84,18 @@ TEST(HeldReplies, PauseDuringTheHoldGrantsNoExpiredLock) {
   EXPECT_TRUE(std::get<kv::ErrorReply>(completion.reply.value).text.starts_with("UNCERTAIN"));
 }
 
+TEST(HeldReplies, PauseBeforeTheReplyCountsTowardTheHold) {
+  Tracking cluster;
+  cluster.hold_apply(2);
+  const std::uint64_t id = cluster.submit(2, {"SET", "lock", "mine", "NX", "PX", "1000"});
+  cluster.iterate(2);
+  cluster.deliver();
+  cluster.pause(2);
+  cluster.run_ms(700);
+  cluster.resume(2);
+  cluster.run_ms(300);
+  EXPECT_EQ(cluster.completions.at(id).reply, kv::Reply::ok());
+}
+
 }  // namespace
 }  // namespace kvcluster::replica

@@ -134,8 +134,10 @@ TEST(LateWritesOfAFollower, LeaderReturnsTheWritesThatWaitForADryRun) {
     cluster.run_ms(1000);
     cluster.hold_apply(1);
     cluster.submit(1, {"SET", "other", "v"});
+    cluster.iterate(1);
     cluster.run_ms(10);
     cluster.submit(2, {"EVAL", "return redis.call('INCR', KEYS[1])", "1", "k"}, /*connection=*/7);
+    cluster.iterate(2);
     cluster.run_ms(10);
     cluster.pause(2);
     cluster.client_waits[7] = has_hung_up ? ClientWait::kHungUp : ClientWait::kOutage;

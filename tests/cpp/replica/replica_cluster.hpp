@@ -175,6 +175,7 @@ class ReplicaCluster {
     options.client_wait = [this](std::uint64_t client) {
       return client_waits.contains(client) ? client_waits[client] : ClientWait::kElection;
     };
+    configure(options);
     raft::Restored restored;
     restored.hard_state = node.hard_state;
     restored.entries = node.log;
@@ -244,15 +245,30 @@ class ReplicaCluster {
   void block_forwards(std::uint64_t id) { forwards_blocked_.insert(id); }
   void unblock_forwards(std::uint64_t id) { forwards_blocked_.erase(id); }
 
-  // Takes effect the next time a node starts.
+  // These take effect the next time a node starts.
+  std::function<void(Options&)> configure = [](Options&) {};
   std::size_t max_pending_reads = raft::Config{}.max_pending_reads;
 
   // The network drops every message for which this returns true.
   std::function<bool(const PeerMessage&)> should_drop = [](const PeerMessage&) { return false; };
+  // Runs `action`, and returns the messages of type T that it has sent. These do not arrive.
+  template <typename T>
+  std::vector<T> intercept(const std::function<void()>& action) {
+    std::vector<T> messages;
+    auto previous = std::exchange(should_drop, [&](const PeerMessage& message) {
+      if (const T* const match = std::get_if<T>(&message)) messages.push_back(*match);
+      return std::holds_alternative<T>(message);
+    });
+    action();
+    should_drop = std::move(previous);
+    return messages;
+  }
 
+  // Passes the submitted requests to the replica, without ending its iteration.
+  void read_input(std::uint64_t id) { at(id).submit(now_, nodes_.at(id).batch); }
   void iterate(std::uint64_t id) {
     Node& node = nodes_.at(id);
-    node.replica->submit(now_, node.batch);
+    read_input(id);
     do {
       end_iteration(id, node);
     } while (!held_applies_.contains(id) && node.replica->apply(now_));

@@ -103,5 +103,14 @@ TEST_F(ServiceStateTest, ReportedOutageCoversRequestsUntilTheNextCheck) {
   EXPECT_EQ(service.long_absence(), ms(3000));
 }
 
+TEST_F(ServiceStateTest, AnnouncedContactEndsWithTheLeader) {
+  service.set_has_leader(time(0), true);
+  run_until(1000, true);
+  service.on_contact(time(10'000));
+  service.set_has_leader(time(1000), false);
+  run_until(2000, false);
+  EXPECT_TRUE(service.is_overdue(time(1500)));
+}
+
 }  // namespace
 }  // namespace kvcluster::replica
