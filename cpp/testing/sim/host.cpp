@@ -301,6 +301,7 @@ void Host::crash(CrashKind kind, std::uint64_t surviving_operations) {
     disk_.crash_without_loss();
   }
   paused_ = false;
+  world_.outages.set_paused(id_, false, world_.scheduler.now());
 }
 
 // --- Events ---

@@ -64,10 +64,9 @@ struct World {
   Invariants& invariants;
   CompletionSink& clients;
   Outages outages{profile};
-  // Observes each request that a node sends to the leader.
-  std::function<void(BytesView)> on_forwarded{};
-  // Observes each such request when it arrives at a leader, and the time of its election.
-  std::function<void(BytesView, Instant)> on_forward_arrived{};
+  // These observe each message between nodes. They receive its sender or its receiver.
+  std::function<void(std::uint8_t, const replica::PeerMessage&)> on_sent{};
+  std::function<void(std::uint8_t, const replica::PeerMessage&)> on_delivered{};
 };
 
 class Host final : public PeerHandler,
@@ -151,6 +150,7 @@ class Host final : public PeerHandler,
   void set_paused(bool paused) {
     paused_ = paused;
     resumed_at_ = world_.scheduler.now();
+    world_.outages.set_paused(id_, paused, resumed_at_);
   }
   void resume_disk();  // call when a hung disk recovers
 

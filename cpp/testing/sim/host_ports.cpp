@@ -71,7 +71,7 @@ bool Host::send(NodeId to, replica::PeerMessage&& message) {
   const bool sent = !queue_full && world_.network.link_up(id_, peer);
   if (forward != nullptr) world_.coverage.hit(sent ? Path::kForwarded : Path::kForwardNotSent);
   if (!sent) return false;
-  if (forward != nullptr && world_.on_forwarded) world_.on_forwarded(forward->request.view());
+  if (world_.on_sent) world_.on_sent(id_, message);
   if (const auto* request = std::get_if<replica::ReadIndexRequest>(&message)) {
     world_.invariants.on_read_index_request(id_, request->id);
   }
@@ -166,12 +166,10 @@ void Host::on_stale_link(NodeId peer) {
 }
 
 void Host::on_message(NodeId from, const replica::PeerMessage& message) {
+  if (world_.on_delivered) world_.on_delivered(id_, message);
   frontend_->clients().presence().receive(from, message);
   const auto* const raft_message = std::get_if<raft::Message>(&message);
   const bool leads = is_serving() && replica().core().role() == raft::Role::kLeader;
-  const replica::Forward* const forward = replica::as_forward(message);
-  if (leads && forward != nullptr && world_.on_forward_arrived)
-    world_.on_forward_arrived(forward->request.view(), frontend_->elected_at());
   if (leads && std::holds_alternative<replica::ReadIndexRequest>(message))
     world_.outages.on_read_request(static_cast<std::uint8_t>(from.value()), world_.scheduler.now());
   if (leads && raft_message != nullptr && raft_message->term == term()) {

@@ -78,6 +78,16 @@ TEST_F(OutagesTest, LossOfTheMajorityIsAnOutageButNoAbsence) {
   }
 }
 
+TEST_F(OutagesTest, PausedNodeRunsAgainAtTheEndOfItsPause) {
+  outages_.set_paused(2, true, at_ms(100));
+  outages_.set_paused(2, false, at_ms(900));
+  outages_.set_paused(2, false, at_ms(2000));  // a later crash
+  EXPECT_EQ(outages_.next_running(2, at_ms(50)), at_ms(50));
+  EXPECT_EQ(outages_.next_running(2, at_ms(500)), at_ms(900));
+  EXPECT_EQ(outages_.next_running(2, at_ms(1000)), at_ms(1000));
+  EXPECT_EQ(outages_.next_running(3, at_ms(500)), at_ms(500));
+}
+
 TEST_F(OutagesTest, PausedSoleVoterHasNoOutage) {
   outages_.on_iteration(1, /*leads_alone=*/true, at_ms(0));
   now_ms_ = 3000;

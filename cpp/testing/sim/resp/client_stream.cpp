@@ -138,7 +138,6 @@ void ClientStream::receive(std::size_t segments) {
 
 void ClientStream::on_readable() {
   read_deferred_ = false;
-  if (data_noticed_at_ < data_arrived_at_) data_noticed_at_ = world_.scheduler.now();
   if (id_ == 0 && !has_exited() && host_.frontend().is_accepting()) {
     is_open_ = true;
     id_ = host_.frontend().clients().accept(std::make_unique<NodeEnd>(shared_from_this()));

@@ -62,8 +62,6 @@ class ClientStream : public std::enable_shared_from_this<ClientStream> {
   // The times at which the node's kernel received the latest data and the hang-up.
   [[nodiscard]] Instant data_arrived_at() const { return data_arrived_at_; }
   [[nodiscard]] Instant hang_up_arrived_at() const { return hang_up_arrived_at_; }
-  // The time at which the process learned of the latest data, which is later if it was paused.
-  [[nodiscard]] Instant data_noticed_at() const { return data_noticed_at_; }
   // The output that the node wrote to the socket before it could know of a hang-up.
   [[nodiscard]] const Bytes& sent_in_time() const { return sent_in_time_; }
 
@@ -103,7 +101,6 @@ class ClientStream : public std::enable_shared_from_this<ClientStream> {
   std::size_t lost_segments_ = 0;  // the first of segments_, which await a retransmission
   Instant last_arrival_{};
   Instant data_arrived_at_{};
-  Instant data_noticed_at_{};
   Instant hang_up_arrived_at_ = Instant::max();
   Bytes send_buffer_;  // in transit to the client
   std::size_t send_buffer_limit_;

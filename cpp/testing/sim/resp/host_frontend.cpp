@@ -40,7 +40,6 @@ HostFrontend::HostFrontend(Host& host, const replica::Options& replica)
 std::vector<replica::Outgoing> HostFrontend::poll() {
   World& world = host_.world_;
   observe_availability(world.scheduler.now());
-  if (!is_leader()) elected_at_ = world.scheduler.now();
   if (host_.is_serving() && host_.replica().core().is_receiving_snapshot())
     snapshot_seen_at_ = world.scheduler.now();
   const auto is_self = [this](NodeId voter) { return voter == options_.id; };

@@ -36,8 +36,6 @@ class HostFrontend final : frontend::LocalNode {
   }
   // The last iteration in which the node was receiving a snapshot.
   [[nodiscard]] Instant snapshot_seen_at() const { return snapshot_seen_at_; }
-  // The last iteration in which the node did not lead.
-  [[nodiscard]] Instant elected_at() const { return elected_at_; }
 
   void complete(replica::Completion&& completion);
   // Runs before each iteration of the node's event loop. Returns the messages for the peers.
@@ -75,7 +73,6 @@ class HostFrontend final : frontend::LocalNode {
   std::optional<Instant> unavailable_since_;
   Instant doubted_at_{};  // the last time at which the node may have been unable to serve
   Instant refused_at_{};
-  Instant elected_at_{};
   Instant snapshot_seen_at_{};
   std::set<std::uint64_t> failed_connections_;
   std::vector<std::shared_ptr<ClientStream>> unflushed_;

@@ -20,6 +20,19 @@ void Outages::on_disk_resumed(std::uint8_t node, Instant now) {
   for (Silence& hang : nodes_[node].disk_hangs) hang.end = std::min(hang.end, now);
 }
 
+void Outages::set_paused(std::uint8_t node, bool paused, Instant now) {
+  std::vector<Silence>& pauses = nodes_[node].pauses;
+  if (!pauses.empty()) pauses.back().end = std::min(pauses.back().end, now);
+  if (paused) pauses.push_back({now, Instant::max()});
+}
+
+Instant Outages::next_running(std::uint8_t node, Instant time) const {
+  for (const Silence& pause : nodes_[node].pauses) {
+    if (pause.begin <= time) time = std::max(time, pause.end);
+  }
+  return time;
+}
+
 void Outages::on_iteration(std::uint8_t node, bool leads_alone, Instant now) {
   const bool led_alone = std::exchange(nodes_[node].leads_alone, leads_alone);
   if (!leads_alone) return;

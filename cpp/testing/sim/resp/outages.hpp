@@ -40,11 +40,14 @@ class Outages {
     nodes_[node].disk_hangs.push_back({now, Instant::max()});
   }
   void on_disk_resumed(std::uint8_t node, Instant now);
+  void set_paused(std::uint8_t node, bool paused, Instant now);
   // Called in each iteration of the node. A sole voter is not silent, even while it is paused.
   void on_iteration(std::uint8_t node, bool leads_alone, Instant now);
 
   // A node acts as if it had restarted after a longer absence.
   [[nodiscard]] Duration absence_limit() const;
+  // Returns the end of the node's pause that includes `time`, or `time` if it was not paused.
+  [[nodiscard]] Instant next_running(std::uint8_t node, Instant time) const;
   // The last time at which the node was in contact, or a leader received a read from it.
   [[nodiscard]] Instant last_contact(std::uint8_t node) const {
     return std::max(nodes_[node].contact, nodes_[node].read_requested_at);
@@ -73,6 +76,7 @@ class Outages {
     std::array<Instant, 8> heard_at{};  // from each member, while this node was the leader
     std::vector<Silence> silences;
     std::vector<Silence> disk_hangs;
+    std::vector<Silence> pauses;
     std::vector<Instant> failures;
   };
   // This element of nodes_ is silent while no leader hears from a majority.

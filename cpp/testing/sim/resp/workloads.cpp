@@ -1,6 +1,7 @@
 #include "testing/sim/resp/workloads.hpp"
 
 #include <algorithm>
+#include <functional>
 #include <utility>
 
 namespace kvcluster::sim {
@@ -51,10 +52,8 @@ void RespWorkloads::begin() {
     tasks_.push_back(revoke(admin, new_client()));
   }
   if (!profile.outages) return;
-  world_.on_forwarded = [this](BytesView request) { write_order_.on_forwarded(request); };
-  world_.on_forward_arrived = [this](BytesView request, Instant elected_at) {
-    write_order_.on_reached_leader(request, elected_at);
-  };
+  world_.on_sent = std::bind_front(&WriteOrder::on_sent, &write_order_);
+  world_.on_delivered = std::bind_front(&WriteOrder::on_delivered, &write_order_);
   start(4, &RespWorkloads::write_impatiently);
   start(1, &RespWorkloads::probe_node);
   for (const auto& host : std::span(hosts_).subspan(1)) {

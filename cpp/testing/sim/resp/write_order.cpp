@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <chrono>
 #include <ranges>
+#include <variant>
 
 #include "base/integer.hpp"
 #include "testing/sim/workload/requests.hpp"
@@ -25,79 +26,127 @@ std::int64_t to_millis(Duration duration) { return duration / std::chrono::milli
 }  // namespace
 
 Bytes WriteOrder::next_element(const RespClient& client, const Bytes& key) {
-  const Host& host = client.host();
   keys_.insert(key);
-  writes_.push_back({.stream = client.stream(),
-                     .sent_at = world_.scheduler.now(),
-                     .is_upgraded = host.is_serving() && host.state().level() >= kFourthLevel});
+  writes_.push_back({.stream = client.stream(), .sent_at = world_.scheduler.now()});
   return fmt::format("{}{};", kElementPrefix, writes_.size() - 1);
 }
 
 void WriteOrder::on_abandoned(const RespClient& client) {
-  Host& host = client.host();
-  const bool is_leader = host.is_serving() && host.replica().core().role() == raft::Role::kLeader;
   std::optional<Instant> sent_at;
   for (Write& write : writes_ | std::views::reverse) {
     if (sent_at && write.sent_at != sent_at) break;
     if (write.stream != client.stream()) continue;
     sent_at = write.sent_at;
     write.abandoned_at = world_.scheduler.now();
-    write.is_on_leader = is_leader;
   }
 }
 
-std::vector<WriteOrder::Write*> WriteOrder::writes_in(BytesView request) {
+std::vector<WriteOrder::Write*> WriteOrder::writes_in(const replica::PeerMessage& message) {
+  const replica::Forward* const forward = replica::as_forward(message);
+  if (forward == nullptr) return {};
+  const BytesView request = forward->request.view();
   std::vector<Write*> found;
   for (std::size_t at = 0; (at = request.find(kElementPrefix, at)) != BytesView::npos; ++at)
     found.push_back(&writes_.at(element_number(request.substr(at))));
   return found;
 }
 
-void WriteOrder::on_forwarded(BytesView request) {
-  for (Write* const write : writes_in(request)) write->forwarded_at = world_.scheduler.now();
+void WriteOrder::on_sent(std::uint8_t sender, const replica::PeerMessage& message) {
+  const Instant now = world_.scheduler.now();
+  for (Write* const write : writes_in(message)) {
+    write->forwarded_at = now;
+    if (now <= write->stream->hang_up_arrived_at()) write->forwarded_in_time_at = now;
+    write->reached_leader_at = Instant::max();
+  }
+  const auto* const raft_message = std::get_if<raft::Message>(&message);
+  if (raft_message == nullptr) return;
+  auto newest_first = leaderships_ | std::views::reverse;
+  if (const auto last = std::ranges::find(newest_first, sender, &Leadership::node);
+      last != newest_first.end()) {
+    if (raft_message->term <= last->term) return;
+    last->end = std::min(last->end, now);
+  }
+  if (std::holds_alternative<raft::AppendEntries>(raft_message->body))
+    leaderships_.push_back({.node = sender, .term = raft_message->term, .begin = now});
 }
 
-void WriteOrder::on_reached_leader(BytesView request, Instant elected_at) {
-  for (Write* const write : writes_in(request)) {
-    write->reached_leader_at = world_.scheduler.now();
-    write->leader_elected_at = elected_at;
-    if (!write->abandoned_at) write->delivered_in_time_at = write->reached_leader_at;
+void WriteOrder::on_delivered(std::uint8_t receiver, const replica::PeerMessage& message) {
+  const Instant now = world_.scheduler.now();
+  for (Write* const write : writes_in(message)) {
+    if (has_led(receiver, now, now)) write->reached_leader_at = now;
   }
 }
 
+bool WriteOrder::has_led(std::uint8_t node, Instant begin, Instant end) const {
+  return std::ranges::any_of(leaderships_ | std::views::reverse, [&](const Leadership& each) {
+    return each.node == node && each.begin <= end && begin <= each.end;
+  });
+}
+
+Duration WriteOrder::absence_at_hang_up(const Write& write) const {
+  const auto found = std::ranges::find_if(absences_, [&](const Absence& absence) {
+    return absence.node == write.stream->host().id() && absence.begin <= write.abandoned_at &&
+           write.abandoned_at <= absence.end;
+  });
+  return found == absences_.end() ? Duration{} : found->served;
+}
+
+Duration WriteOrder::longest_delay(const Write& write, Instant begin) const {
+  Duration longest{};
+  for (const Outages::Silence& silence : world_.outages.silences(write.stream->host().id())) {
+    if (silence.begin > write.abandoned_at) break;
+    const Instant end = std::min(silence.end, write.reached_leader_at);
+    longest = std::max(longest, end - std::max(silence.begin, begin));
+  }
+  return longest;
+}
+
+// The quotations are from guarantees.md. Three of its exceptions need no clause. The simulator has
+// no proxy and no Unix socket, and Absence::served omits the idle time that restarted voters
+// forget.
 std::optional<std::string> WriteOrder::why_forbidden(const Write& write) const {
   if (!write.abandoned_at) return std::nullopt;
-  const Instant hang_up = *write.abandoned_at;
+  const Outages& outages = world_.outages;
   const std::uint8_t node = write.stream->host().id();
-  for (const Absence& absence : absences_) {
-    if (write.is_upgraded && absence.node == node && absence.begin <= hang_up &&
-        hang_up <= absence.end &&
-        absence.served > world_.outages.absence_limit() + kOrderTolerance) {
-      return fmt::format("its node was away for {} ms", to_millis(absence.served));
-    }
-  }
-  const Instant seen_at = write.stream->hang_up_arrived_at();
-  if (seen_at - hang_up > kOrderTolerance) return std::nullopt;
-  const bool had_left = write.forwarded_at && *write.forwarded_at <= seen_at;
-  const Instant noticed_at = write.stream->data_noticed_at();
-  if (write.is_on_leader && noticed_at < seen_at && (had_left || !write.forwarded_at))
-    return std::nullopt;
-  if (had_left && (!write.is_upgraded || write.reached_leader_at <= seen_at + kOrderTolerance))
-    return std::nullopt;
-  Instant waits_from = noticed_at < seen_at ? noticed_at : write.stream->data_arrived_at();
-  // The client was still waiting when the write left, so only an outage of that leader counts.
-  if (had_left) waits_from = std::max(waits_from, write.leader_elected_at);
-  // A leader may return a write when it steps down. The outages before that attempt are over.
-  waits_from = std::max(waits_from, write.delivered_in_time_at);
-  for (const Outages::Silence& silence : world_.outages.silences(node)) {
-    if (silence.begin > hang_up) break;
-    const Duration delay = silence.end - std::max(silence.begin, waits_from);
-    if (delay <= Outages::kMinOutage + kOrderTolerance) continue;
-    if (!had_left) return fmt::format("an outage held it for {} ms", to_millis(delay));
-    if (*write.forwarded_at >= silence.begin && silence.end > seen_at + kOrderTolerance)
-      return fmt::format("an outage held it for {} ms on its way to the leader", to_millis(delay));
-  }
-  return std::nullopt;
+  const Instant arrived_at = write.stream->data_arrived_at();
+  const Instant readable_at = outages.next_running(node, arrived_at);
+  const Instant hang_up_arrived_at = write.stream->hang_up_arrived_at();
+  const bool was_readable_in_time = readable_at < hang_up_arrived_at;
+  const bool was_forwarded_late = write.forwarded_at > hang_up_arrived_at;
+
+  // "An unfinished upgrade keeps some behavior of the old release." Below level 4, nodes do not
+  // learn of absences, and drop only the writes that they hold.
+  const bool is_upgraded = world_.profile.initial_level >= kFourthLevel;
+  if (!is_upgraded && write.forwarded_at != Instant{} && !was_forwarded_late) return std::nullopt;
+
+  // "After a long absence, it drops the write even if it does not [see the hang-up]."
+  const Duration absence = absence_at_hang_up(write);
+  if (is_upgraded && absence > outages.absence_limit() + kOrderTolerance)
+    return fmt::format("its node was away for {} ms", to_millis(absence));
+
+  // "The node does not see the hang-up, and has no long absence."
+  if (hang_up_arrived_at == Instant::max()) return std::nullopt;
+
+  // "A write that has reached the leader is not dropped either." That may be its own node.
+  const bool has_reached_leader =
+      write.reached_leader_at <= hang_up_arrived_at + kOrderTolerance ||
+      (was_readable_in_time && has_led(node, *write.abandoned_at, hang_up_arrived_at));
+  if (has_reached_leader && !was_forwarded_late) return std::nullopt;
+
+  // "A fault affects only the path between the client and its node." Only the time after the
+  // write's arrival counts.
+  Instant delayed_from = arrived_at;
+  // "A client can also hang up just after its node has resumed and read the write", and "the fault
+  // can delay the hang-up". A delay counts from the last step before the hang-up arrived.
+  if (was_readable_in_time) delayed_from = std::max(readable_at, write.forwarded_in_time_at);
+
+  // "The delay has another cause", or "the cluster has only one voter", which is never silent.
+  const Duration delay = longest_delay(write, delayed_from);
+  const Duration min_outage =
+      std::max(Outages::kMinOutage, world_.profile.replica.raft.heartbeat_interval * 5 / 2);
+  if (delay <= min_outage + kOrderTolerance) return std::nullopt;
+
+  return fmt::format("an outage delayed it by {} ms", to_millis(delay));
 }
 
 void WriteOrder::check_lists(const Host& host) const {
@@ -113,12 +162,12 @@ void WriteOrder::check_lists(const Host& host) const {
       if (!reason) continue;
       world_.invariants.report(
           Check::kAbandonedWrites, write.stream->host().id(),
-          fmt::format("write {} followed write {}, although {}. It was sent at {} ms and abandoned "
-                      "at {} ms. It was last forwarded at {} ms, and reached a leader at {} ms",
+          fmt::format("write {} followed write {}, although {}. It was sent at {} ms, abandoned at "
+                      "{} ms and last forwarded at {} ms. The hang-up arrived at {} ms",
                       number, newest, *reason, to_millis(write.sent_at - kOrigin),
                       to_millis(*write.abandoned_at - kOrigin),
-                      to_millis(write.forwarded_at.value_or(kOrigin) - kOrigin),
-                      to_millis(write.reached_leader_at - kOrigin)));
+                      to_millis(std::max(write.forwarded_at, kOrigin) - kOrigin),
+                      to_millis(write.stream->hang_up_arrived_at() - kOrigin)));
     }
   }
 }

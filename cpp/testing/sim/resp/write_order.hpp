@@ -1,14 +1,12 @@
 // Checks that an abandoned write does not overtake a later write of its client.
 //
 // Each client appends increasing numbers to its own list, so the list shows the order in which its
-// writes were applied. A write that its client gave up on may follow a later one only within the
-// limits of the guarantee:
+// writes were applied. A write that its client gave up on may follow a later one only in the cases
+// that docs/reference/guarantees.md lists under "Abandoned writes".
 //
-// - No outage of its node has delayed it for half a second. A pause does not count if the node then
-//   read the write while its client was still waiting.
-// - It had reached the leader, or was on its way over a working link, when the client hung up.
-// - The node could not see the hang-up, and was away for less than the absence limit.
-// - The cluster is below feature level 4. The node must then drop only the writes that it holds.
+// The check must not share a mistake with the nodes. It therefore uses what the clients did, when
+// the network carried each message, and which faults were injected. It never asks what a node has
+// noticed. The outages are the silences of outages.hpp.
 //
 // Not thread-safe.
 #pragma once
@@ -40,10 +38,9 @@ class WriteOrder {
   [[nodiscard]] Bytes next_element(const RespClient& client, const Bytes& key);
   // Called when the client gives up on its latest writes, before it hangs up.
   void on_abandoned(const RespClient& client);
-  // Called when a node sends a request to the leader.
-  void on_forwarded(BytesView request);
-  // Called when that request arrives at a leader that was elected at `elected_at`.
-  void on_reached_leader(BytesView request, Instant elected_at);
+  // Called for each message between nodes.
+  void on_sent(std::uint8_t sender, const replica::PeerMessage& message);
+  void on_delivered(std::uint8_t receiver, const replica::PeerMessage& message);
   void add(const Absence& absence) { absences_.push_back(absence); }
   // Requires: the clients have stopped.
   void check_lists(const Host& host) const;
@@ -52,16 +49,28 @@ class WriteOrder {
   struct Write {
     std::shared_ptr<const ClientStream> stream;
     Instant sent_at;
-    bool is_upgraded = false;  // its node had applied feature level 4
     std::optional<Instant> abandoned_at{};
-    bool is_on_leader = false;              // its node was the leader when it was abandoned
-    std::optional<Instant> forwarded_at{};  // the last time
-    Instant reached_leader_at{};            // the last time
-    Instant leader_elected_at{};
-    Instant delivered_in_time_at{};  // when it last reached a leader before the hang-up
+    // The last forward of the write, and the last one before the hang-up arrived at its node.
+    Instant forwarded_at{};
+    Instant forwarded_in_time_at{};
+    Instant reached_leader_at = Instant::max();  // of the last forward
+  };
+  // A node leads from its first AppendEntries of a term until it sends a message of a later term.
+  struct Leadership {
+    std::uint8_t node = 0;
+    Term term;
+    Instant begin;
+    Instant end = Instant::max();
   };
 
-  [[nodiscard]] std::vector<Write*> writes_in(BytesView request);
+  [[nodiscard]] std::vector<Write*> writes_in(const replica::PeerMessage& message);
+  // Returns true if the node led at any time from `begin` to `end`.
+  [[nodiscard]] bool has_led(std::uint8_t node, Instant begin, Instant end) const;
+  // Returns the served time of the absence in which the client gave up, or zero.
+  [[nodiscard]] Duration absence_at_hang_up(const Write& write) const;
+  // Returns the longest time after `begin` for which one outage kept the write from the leader.
+  // Outages that began after the client gave up do not count.
+  [[nodiscard]] Duration longest_delay(const Write& write, Instant begin) const;
   // Returns the reason why the write must not overtake another, or nullopt if it may.
   [[nodiscard]] std::optional<std::string> why_forbidden(const Write& write) const;
 
@@ -69,6 +78,7 @@ class WriteOrder {
   std::deque<Write> writes_;  // indexed by the number in the element
   std::set<Bytes> keys_;
   std::vector<Absence> absences_;
+  std::vector<Leadership> leaderships_;
 };
 
 }  // namespace kvcluster::sim
