@@ -166,6 +166,7 @@ bool Node::needs_final_dump() const {
 }
 
 void Node::advance_shutdown() {
+  if (runner_) checkpoints()->on_stopping();
   if (const auto next_step = shutdown_->advance(replica(), busy_)) {
     next_deadline_ = std::min(next_deadline_, *next_step);
     return;

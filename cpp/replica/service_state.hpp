@@ -7,7 +7,8 @@
 //   absence      The part of an outage in which the cluster serves without this node (absence/).
 //   overdue      An outage has delayed the request. A write is *abandoned* if it is overdue and its
 //                client has hung up.
-//   unavailable  The node has had no leader for `leader_wait`, and fails requests at once.
+//   unavailable  The node is not a serving member, or has had no leader for `leader_wait`. It fails
+//                requests at once.
 //
 // The time without a leader decides how long requests wait. The time without contact also covers a
 // leader that has failed but is not suspected yet, and so decides which requests are overdue.

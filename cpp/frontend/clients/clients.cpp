@@ -258,7 +258,7 @@ replica::ClientWait Clients::client_wait(std::uint64_t id) const {
   using enum replica::ClientWait;
   if (id == 0) return kElection;  // the node repeats its own requests
   const auto found = by_id_.find(id);
-  if (found == by_id_.end() || found->second->connection.is_abandoned() ||
+  if (found == by_id_.end() || found->second->connection.drops_pending_writes() ||
       found->second->socket->has_hung_up())
     return kHungUp;
   return found->second->connection.waits_through_outage() ? kOutage : kElection;

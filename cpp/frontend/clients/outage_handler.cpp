@@ -134,7 +134,7 @@ void OutageHandler::on_closed(const ConnectedClient& client) {
   const auto reason = client.connection.client().close_reason();
   const bool is_due_to_outage = reason == CloseReason::kHangUpInOutage ||
                                 reason == CloseReason::kLongAbsence ||
-                                client.connection.is_abandoned();
+                                client.connection.drops_pending_writes();
   if (is_due_to_outage && client.socket->has_unused_input()) report_dropped_write();
 }
 

@@ -8,6 +8,8 @@
 //   no leader for 5 seconds   closes the subscribers and watchers
 //   the node is unavailable   closes the Redis clients, and returns the unconfirmed pops
 //
+// A committed write gets no reply if the node needs a snapshot or over 2 seconds to apply it.
+//
 // Invariant: no input is parsed between the end of an outage and these actions.
 //
 // Thread-safety: none.

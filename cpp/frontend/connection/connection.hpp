@@ -61,7 +61,7 @@ class Connection {
   [[nodiscard]] ReplyQueue& queue() { return queue_; }  // for messages and RDB transfers
   [[nodiscard]] Blocker& blocker() { return blocker_; }
 
-  [[nodiscard]] bool is_abandoned() const { return ending_ != Ending::kNone; }
+  [[nodiscard]] bool drops_pending_writes() const { return ending_ != Ending::kNone; }
   [[nodiscard]] bool is_draining() const { return ending_ == Ending::kDrained; }
   [[nodiscard]] bool has_written() const { return submitter_.has_written(); }
   [[nodiscard]] bool has_returned_pop() const { return pops_.is_returned(); }

@@ -53,7 +53,8 @@ Status CheckpointScheduler::begin_if_due() {
   checkpointing_.count_write_stall(load);
   // A write stall is worse than slow syncs, and a node that receives a snapshot syncs no log.
   node_.store.checkpoints().disk().paces_checkpoints =
-      !policy().will_throttle_soon(load) && !node_.replica.core().is_receiving_snapshot();
+      !is_stopping_ && !policy().will_throttle_soon(load) &&
+      !node_.replica.core().is_receiving_snapshot();
   const bool needed_for_quota = node_.quota.needs_checkpoint(policy().logged_since(load));
   const auto needed_for_backup = backups_.process(node_progress());
   if (!needed_for_backup) return std::unexpected(needed_for_backup.error());

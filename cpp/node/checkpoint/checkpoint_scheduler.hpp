@@ -62,6 +62,11 @@ class CheckpointScheduler {
   [[nodiscard]] Status handle_report(Instant now, CheckpointerReport report);
   // Requests a checkpoint regardless of the thresholds. Ignored while one is in progress.
   void request() { checkpointing_.request(); }
+  // A stop has a time limit, so the remaining checkpoints and dumps run at full speed.
+  void on_stopping() {
+    is_stopping_ = true;
+    exports_.stop_pacing();
+  }
 
   // See replica::Options.
   [[nodiscard]] bool writes_must_wait() const { return policy().throttles(checkpointing_.load()); }
@@ -129,6 +134,7 @@ class CheckpointScheduler {
   std::optional<Instant> stalled_since_;  // when writes began waiting for the current job
   std::uint64_t syncs_seen_ = 0;          // WAL sync count at the last call of maintain()
   Instant last_busy_at_;                  // see idle_time()
+  bool is_stopping_ = false;
 };
 
 }  // namespace kvcluster::node

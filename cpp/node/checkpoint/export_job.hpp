@@ -20,6 +20,7 @@ struct ExportJob {
   std::shared_ptr<storage::Environment> checkpoint;  // its newest commit is exported
   WallMillis wall_ms = 0;                            // data that has expired by then is omitted
   std::uint64_t min_free_bytes = 0;  // what a dump must leave free on the data directory's disk
+  bool is_paced = true;              // see storage::kWritebackBytes
 };
 
 struct Exported {

@@ -47,7 +47,8 @@ bool Exports::advance(Job& job, Index checkpoint) {
         node_.ports.workers.start_export({.target = job.target,
                                           .checkpoint = node_.store.table().base().environment(),
                                           .wall_ms = node_.ports.machine.wall(),
-                                          .min_free_bytes = node_.quota.required_bytes()});
+                                          .min_free_bytes = node_.quota.required_bytes(),
+                                          .is_paced = is_paced_});
     if (!worker) {
       progress->result = std::unexpected(std::move(worker).error());
       return true;

@@ -39,6 +39,8 @@ class Exports {
   // if an export has read one.
   void process(Index checkpoint);
   void abort_for_space();
+  // Applies to the exports that have not started to write.
+  void stop_pacing() { is_paced_ = false; }
 
   [[nodiscard]] bool needs_checkpoint() const;
   [[nodiscard]] bool any_active() const;
@@ -56,6 +58,7 @@ class Exports {
 
   const JobContext& node_;
   std::vector<Job> jobs_;
+  bool is_paced_ = true;
 };
 
 }  // namespace kvcluster::node

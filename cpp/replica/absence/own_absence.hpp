@@ -5,8 +5,8 @@
 // An absence can span a change of the leader. Reports therefore carry the cluster time until which
 // the cluster has served, and the member adds the service that it has missed in earlier terms.
 //
-// Invariant: the two parts of the absence are never negative, and are zero once the leader has this
-// node's acknowledgement.
+// Invariant: the two parts of the absence are never negative, and are zero once a report shows that
+// the leader has this node's acknowledgement.
 #pragma once
 
 #include <cstdint>

@@ -143,7 +143,8 @@ Status DumpWriter::append(BytesView chunk) {
       std::uint64_t{disk.f_bavail} * disk.f_frsize < min_free_bytes_ + chunk.size()) {
     return fail(ErrorCode::kDiskFull, "the dump would take disk space that the node needs");
   }
-  return file_->write_paced(std::exchange(size_, size_ + chunk.size()), chunk);
+  const std::uint64_t offset = std::exchange(size_, size_ + chunk.size());
+  return is_paced_ ? file_->write_paced(offset, chunk) : file_->write_at(offset, chunk);
 }
 
 Result<std::string> DumpWriter::commit() {

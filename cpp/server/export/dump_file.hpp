@@ -45,8 +45,8 @@ struct DumpFile {
 class DumpWriter {
  public:
   // The dump fails before it leaves less than `min_free_bytes` on the data directory's disk.
-  DumpWriter(DumpFile dump, std::uint64_t min_free_bytes)
-      : dump_(std::move(dump)), min_free_bytes_(min_free_bytes) {}
+  DumpWriter(DumpFile dump, std::uint64_t min_free_bytes, bool is_paced)
+      : dump_(std::move(dump)), min_free_bytes_(min_free_bytes), is_paced_(is_paced) {}
   ~DumpWriter() { dump_.remove_temporary(); }
   DumpWriter(const DumpWriter&) = delete;
   DumpWriter& operator=(const DumpWriter&) = delete;
@@ -62,6 +62,7 @@ class DumpWriter {
 
   DumpFile dump_;
   std::uint64_t min_free_bytes_;
+  bool is_paced_;
   std::unique_ptr<storage::Disk> directory_;
   std::unique_ptr<storage::File> file_;
   std::uint64_t size_ = 0;

@@ -110,7 +110,7 @@ class ExportThread final : public node::ExportWorker {
   }
 
   Result<node::Exported> write_dump(node::ExportJob job) {
-    DumpWriter writer(dump_, job.min_free_bytes);
+    DumpWriter writer(dump_, job.min_free_bytes, job.is_paced);
     KV_TRY(writer.open());
     auto exported = export_checkpoint(std::move(job), [&](BytesView chunk) -> Status {
       KV_TRY(writer.append(chunk));
