@@ -38,6 +38,7 @@ kv_test(frontend
     reports/info_test.cpp
     reports/reports_test.cpp
     reports/slow_requests_test.cpp
+    request/pop_ledger_test.cpp
     request/session_pop_test.cpp
     request/session_test.cpp
     stats/stats_test.cpp

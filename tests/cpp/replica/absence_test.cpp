@@ -370,5 +370,56 @@ TEST(Absence, HearingAnotherFollowerIsNoContact) {
   EXPECT_TRUE(cluster.at(2).service().is_overdue(cluster.now() - std::chrono::milliseconds(700)));
 }
 
+// Node 2 misses the first report after the request, and node 3 tells the next leader about it.
+TEST(Absence, LongRequestOfALeaderThatThenFailsIsNoAbsence) {
+  Absences cluster;
+  cluster.run_long_request(1, 4000);
+  cluster.isolate(2);
+  cluster.run_ms(100);
+  cluster.crash(1);
+  cluster.heal(2);
+  cluster.wait_for_leader();
+  cluster.run_ms(1000);
+  cluster.start(1);
+  EXPECT_EQ(cluster.restarted(), Ids{});
+}
+
+// Node 3 hears the leader, but has a hung disk and gets no reports.
+TEST(Absence, AnnouncementOfALongRequestHidesNoAbsence) {
+  Absences cluster;
+  cluster.hold_disk(3);
+  cluster.intercept<ContactReport>([&] {
+    cluster.call(1, {"SET", "k", "v"});
+    cluster.run_ms(3000);
+  });
+  const ContactReport report{.term = cluster.at(1).core().term(), .served_until = cluster.wall()};
+  ASSERT_TRUE(cluster.at(2).receive(cluster.now(), NodeId(1), report));
+  ASSERT_TRUE(cluster.at(3).receive(cluster.now(), NodeId(1), Busy{}));
+  cluster.crash(1);
+  cluster.release_disk(3);
+  cluster.wait_for_leader();
+  cluster.run_ms(1000);
+  cluster.start(1);
+  EXPECT_EQ(cluster.restarted(), Ids{3});
+}
+
+// The leader that could tell the whole absence has been replaced.
+TEST(Absence, OldRepliesHideNoAbsenceOfAPausedLeader) {
+  Absences cluster;
+  cluster.pause(1);
+  cluster.isolate(1);
+  cluster.run_ms(3000);
+  cluster.make_leader(cluster.wait_for_leader() == 2 ? 3 : 2);
+  cluster.resume(1);
+  for (int i = 0; i < 3; ++i) {
+    for (const std::uint64_t peer : {2U, 3U}) cluster.at(1).peer_alive(cluster.now(), NodeId(peer));
+    cluster.iterate(1);
+    cluster.run_ms(50);
+  }
+  cluster.heal(1);
+  cluster.run_ms(1000);
+  EXPECT_EQ(cluster.restarted(), Ids{1});
+}
+
 }  // namespace
 }  // namespace kvcluster::replica

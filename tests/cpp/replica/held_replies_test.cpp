@@ -97,5 +97,19 @@ TEST(HeldReplies, PauseBeforeTheReplyCountsTowardTheHold) {
   EXPECT_EQ(cluster.completions.at(id).reply, kv::Reply::ok());
 }
 
+// The node may never see such a write in its log.
+TEST(HeldReplies, NoReplyIsHeldAcrossASnapshot) {
+  for (const bool has_reply : {true, false}) {
+    Tracking cluster;
+    cluster.hold_apply(2);
+    const std::uint64_t id = cluster.submit(2, {"INCR", "k"});
+    cluster.iterate(2);
+    if (has_reply) cluster.run_ms(0);
+    cluster.install_snapshot(2);
+    cluster.run_ms(100);
+    EXPECT_EQ(cluster.completions.at(id).reply, kv::Reply::integer(1));
+  }
+}
+
 }  // namespace
 }  // namespace kvcluster::replica

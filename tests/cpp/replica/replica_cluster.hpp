@@ -230,6 +230,12 @@ class ReplicaCluster {
     at(id).resumed(now_, std::chrono::milliseconds(ms));
     resume(id);
   }
+  // Acts as if the state of `id` had just been restored from a snapshot.
+  void install_snapshot(std::uint64_t id) {
+    const raft::Entry& last = nodes_.at(id).log.at(state(id).applied().value() - 1);
+    at(id).snapshot_stored(now_,
+                           {.last = {.term = last.term, .index = last.index}, .installed = true});
+  }
   // Stalls disk writes on `id` until release_disk() is called.
   void hold_disk(std::uint64_t id) { held_disks_.insert(id); }
   void release_disk(std::uint64_t id) { held_disks_.erase(id); }

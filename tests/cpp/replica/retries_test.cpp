@@ -15,7 +15,8 @@ kv::Reply value_if(bool has_run) { return has_run ? bulk("a") : kv::Reply::nil()
 // Node 1 is the first leader. Each write appends a letter to one key.
 class Appends : public ReplicaCluster {
  public:
-  Appends() {
+  explicit Appends(FeatureLevel level = kSupportedLevels.newest)
+      : ReplicaCluster(3, true, 0, Options{}.max_reply_bytes, level) {
     make_leader(1);
     run_ms(1000);
     client_waits[kClient] = ClientWait::kOutage;
@@ -44,7 +45,7 @@ class Appends : public ReplicaCluster {
     at(1).transfer_leadership(now(), NodeId(id));
     iterate(1);
     run_ms(1);
-    EXPECT_TRUE(at(id).is_leader());
+    EXPECT_EQ(at(id).core().leader(), NodeId(id));
   }
   void evict(std::uint64_t id) {
     table(id).evict();
@@ -117,12 +118,14 @@ TEST(Retries, NewLeaderRunsItsQueuedWritesBeforeNewOnes) {
   EXPECT_EQ(cluster.final_value(), bulk("abcdef"));
 }
 
+// The snapshot may contain the second write.
 TEST(Retries, WriteIsNotResentIfALaterOneMayHaveRun) {
   Appends cluster;
   const std::uint64_t first = cluster.forward("a");
   cluster.forward("b");
   cluster.answer(first);
-  cluster.run_ms(6000);
+  cluster.reset_link(1, 2);
+  cluster.install_snapshot(2);
   EXPECT_EQ(cluster.final_value(), kv::Reply::nil());
 }
 
@@ -171,11 +174,8 @@ TEST(Retries, LostFenceIsRepeatedOncePerHeartbeat) {
 }
 
 TEST(Retries, FirstLevelForwardsNoConnection) {
-  ReplicaCluster cluster(3, true, 0, Options{}.max_reply_bytes, kSupportedLevels.oldest);
-  cluster.make_leader(1);
-  cluster.run_ms(100);
-  cluster.submit(2, {"INCR", "n"});
-  EXPECT_EQ(cluster.intercept<Forward>([&] { cluster.iterate(2); }).size(), 1U);
+  Appends cluster(kFirstLevel);
+  EXPECT_EQ(cluster.intercept<Forward>([&] { cluster.append(2, "a"); }).size(), 1U);
 }
 
 // --- waits ---
@@ -205,12 +205,28 @@ TEST(Retries, NumberOfWaitingWritesIsBounded) {
             Outcome::kRefused);
 }
 
-TEST(Retries, WriteThatNoLeaderAcceptsFailsInTheEnd) {
+TEST(Retries, LostWriteIsNotResentAfterTheRequestTimeout) {
   Appends cluster;
   cluster.block_forwards(2);
   const std::uint64_t write = cluster.append(2, "a");
-  cluster.run_ms(16'000);
-  EXPECT_EQ(cluster.completions.at(write).outcome, Outcome::kNoLeader);
+  cluster.run_ms(4000);
+  cluster.unblock_forwards(2);
+  cluster.intercept<ConnectionForward>([&] { cluster.run_ms(1500); });
+  cluster.transfer_to(3);
+  EXPECT_EQ(cluster.finish(2, write).outcome, Outcome::kNoLeader);
+}
+
+TEST(Retries, RequestTimeoutEndsAWaitOnlyIfThereIsALeader) {
+  for (const bool has_leader : {true, false}) {
+    Appends cluster;
+    const std::uint64_t first = cluster.forward("a");
+    cluster.run_ms(2000);
+    cluster.forward("b");  // holds back the retry
+    cluster.answer(first);
+    if (!has_leader) cluster.isolate(2);
+    cluster.run_ms(3100);
+    EXPECT_EQ(cluster.completions.size(), has_leader ? 1U : 0U);
+  }
 }
 
 // --- clients that hang up ---
@@ -256,12 +272,14 @@ TEST(Retries, HangUpDropsTheWritesBehindAnUnknownOutcome) {
 
 // The leader's heartbeats have waited in their socket too, so the write need not wait for a leader.
 TEST(Retries, InputOfAPauseIsDroppedEvenIfItCouldBeForwarded) {
-  Appends cluster;
-  cluster.pause_follower();
-  cluster.hang_up();
-  cluster.submit(2, {"APPEND", "k", "a"}, kClient);
-  cluster.deliver();
-  EXPECT_EQ(cluster.final_value(), kv::Reply::nil());
+  for (const FeatureLevel level : {kThirdLevel, kSupportedLevels.newest}) {
+    Appends cluster(level);
+    cluster.pause_follower();
+    cluster.hang_up();
+    cluster.submit(2, {"APPEND", "k", "a"}, kClient);
+    cluster.deliver();
+    EXPECT_EQ(cluster.final_value(), kv::Reply::nil());
+  }
 }
 
 TEST(Retries, WriteJustAfterAnOutageIsDroppedOnlyIfItMustWait) {
@@ -324,6 +342,39 @@ TEST(Retries, LongRequestMakesAWriteLateOnlyTogetherWithAnElection) {
     cluster.unblock_forwards(2);
     EXPECT_EQ(cluster.final_value(), value_if(next_leader == 1)) << next_leader;
   }
+}
+
+TEST(Retries, WriteThatWasLostDuringALongRequestIsLate) {
+  Appends cluster;
+  const std::uint64_t write = cluster.forward("a");
+  cluster.hang_up();
+  cluster.run_long_request(1, 2000);
+  cluster.answer(write, ForwardOutcome::kUncertain);
+  EXPECT_EQ(cluster.final_value(), kv::Reply::nil());
+}
+
+TEST(Retries, WriteIsLateOnANewLeaderAfterTheWaitForAnElection) {
+  for (const auto& [ms, runs] : {std::pair{520, true}, {700, false}}) {
+    Appends cluster;
+    const std::uint64_t write = cluster.forward("a");
+    cluster.run_ms(ms);
+    cluster.hang_up();
+    cluster.hold_apply(2);
+    cluster.transfer_to(2);
+    cluster.answer(write);
+    cluster.release_apply(2);
+    EXPECT_EQ(cluster.final_value(), value_if(runs)) << ms;
+  }
+}
+
+TEST(Retries, LateWriteStaysLateWhenItsNodeIsElected) {
+  Appends cluster;
+  cluster.block_forwards(2);
+  cluster.append(2, "a");
+  cluster.run_ms(525);
+  cluster.hang_up();
+  cluster.transfer_to(2);
+  EXPECT_EQ(cluster.final_value(), kv::Reply::nil());
 }
 
 }  // namespace

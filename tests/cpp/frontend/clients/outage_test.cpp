@@ -53,6 +53,39 @@ TEST_F(Outage, HangUpInTheAcceptQueueCountsOnlyIfItIsOld) {
   EXPECT_TRUE(has_reported_a_drop());
 }
 
+// The input behind the blocked command has been read, but is not parsed yet.
+TEST_F(Outage, ThrottledInputIsDroppedOnlyInAnOutage) {
+  view.service_state = replica::ServiceState({}, view.time);
+  for (const bool has_outage : {false, true}) {
+    TestClient& client = connect_with("DEL k; WAIT 9 1000; SET k v");
+    view.has_contact = !has_outage;
+    for (int i = 0; i < 9; ++i) {
+      advance(milliseconds(100));
+      view.service_state.check(view.time);
+    }
+    client.has_hung_up = true;
+    advance(milliseconds(200));
+    EXPECT_EQ(call("GET k"), has_outage ? "nil" : "v");
+  }
+}
+
+TEST_F(Outage, IdleConnectionInTheAcceptQueueIsClosedAfterALongAbsence) {
+  be_away();
+  run();
+  const TestClient& client = accept_queued(seconds(2), /*has_hung_up=*/false);
+  run();
+  EXPECT_FALSE(client.is_open);
+}
+
+TEST_F(Outage, SubscriberIsClosedAfterFiveSecondsWithoutALeader) {
+  const TestClient& subscriber = connect_with("SUBSCRIBE c");
+  view.set_leader(0);
+  advance(milliseconds(4900));
+  EXPECT_TRUE(subscriber.is_open);
+  advance(milliseconds(100));
+  EXPECT_FALSE(subscriber.is_open);
+}
+
 TEST_F(Outage, ClosingIdleConnectionsReportsNoDrop) {
   connect_with("SET k v").has_hung_up = true;
   connect_with("SET k v");
@@ -263,6 +296,28 @@ TEST_F(UnconfirmedPop, IsNotReturnedIfTheWriteOfAnotherClientIsDropped) {
   while (!held.empty()) complete(Outcome::kNoLeader);
   EXPECT_EQ(jobs_after_recovery(), "[]");
   EXPECT_TRUE(worker.is_open);
+}
+
+TEST_F(UnconfirmedPop, IsNotReturnedIfAClientThatChoosesItsNodeFails) {
+  lose_majority();
+  connect_with("KV.UNWATCH; SET k v");
+  while (!held.empty()) complete(Outcome::kNoLeader);
+  EXPECT_EQ(jobs_after_recovery(), "[]");
+}
+
+TEST_F(UnconfirmedPop, IsReturnedIfAWriteFailsBeforeTheOutageIsDetected) {
+  view.set_leader(0);
+  advance(seconds(1));
+  connect_with("SET done 1");
+  while (!held.empty()) complete(Outcome::kNoLeader);
+  EXPECT_EQ(jobs_after_recovery(), "[x]");
+}
+
+TEST_F(UnconfirmedPop, IsNotReturnedBecauseTheNodeStops) {
+  view.set_leader(0);
+  view.node_status.phase = node::Phase::kTransferring;
+  advance(options.leader_wait);
+  EXPECT_EQ(jobs_after_recovery(), "[]");
 }
 
 TEST_F(UnconfirmedPop, NoWriteSucceedsAfterItsReturn) {
