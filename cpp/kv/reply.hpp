@@ -91,6 +91,10 @@ struct Reply {
   friend bool operator==(const Reply& a, const Reply& b) { return a.value == b.value; }
 };
 
+// Instantiates the members of Map before a type trait of Reply needs them. clangd skips the
+// function bodies above, and would otherwise report a recursive instantiation in libstdc++.
+static_assert(Map{}.items.empty());
+
 inline bool operator==(const Map& a, const Map& b) {
   return a.as_pairs == b.as_pairs && a.items == b.items;
 }
