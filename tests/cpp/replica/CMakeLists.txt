@@ -5,6 +5,7 @@ kv_test(replica
     bootstrap_test.cpp
     change_ring_test.cpp
     cluster_clock_test.cpp
+    contact_test.cpp
     data_quota_test.cpp eviction_test.cpp failover_test.cpp
     expired_reads_test.cpp
     follower_reads_test.cpp

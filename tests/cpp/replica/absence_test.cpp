@@ -421,5 +421,61 @@ TEST(Absence, OldRepliesHideNoAbsenceOfAPausedLeader) {
   EXPECT_EQ(cluster.restarted(), Ids{1});
 }
 
+// On a real clock, an iteration ends later than its messages arrive.
+TEST(Absence, AbsenceBeginsAtTheLastMessage) {
+  Absences cluster;
+  cluster.isolate(2);
+  for (int i = 0; i < 30; ++i) {
+    ASSERT_TRUE(cluster.at(1).receive(cluster.now(), NodeId(2), ContactAck{}));
+    cluster.advance_clock_ms(1);
+    cluster.run_ms(100);
+  }
+  cluster.run_ms(1000);
+  cluster.heal(2);
+  cluster.run_ms(1000);
+  EXPECT_EQ(cluster.restarted(), Ids{});
+}
+
+TEST(Absence, AnnouncedSilenceIsNoPartOfAnAbsence) {
+  Absences cluster;
+  ASSERT_TRUE(cluster.at(1).receive(cluster.now(), NodeId(2), Busy{}));
+  cluster.pause_for_ms({2}, 5000);
+  EXPECT_NEAR(cluster.absence_s(2), 3.0, 0.1);  // an announcement covers two seconds
+}
+
+TEST(Absence, RaisingTheLevelKeepsAnOngoingAbsence) {
+  Absences cluster(3, kThirdLevel);
+  cluster.pause(2);
+  cluster.run_ms(3000);
+  ASSERT_TRUE(cluster.at(1).change_members(cluster.now(), raft::RaiseLevel{kFourthLevel}, false));
+  cluster.pause_for_ms({2}, 100);
+  EXPECT_EQ(cluster.restarted(), Ids{2});
+}
+
+TEST(Absence, ShortAbsencesBeforeAndAfterLeadingDoNotAddUp) {
+  Absences cluster;
+  cluster.intercept<ContactReport>([&] {
+    cluster.run_ms(1500);
+    cluster.make_leader(2);
+  });
+  cluster.run_ms(1000);
+  cluster.pause_for_ms({2}, 1800);
+  EXPECT_EQ(cluster.restarted(), Ids{});
+}
+
+// Without reports, node 2 gets no acknowledgements, and so never serves in its term.
+TEST(Absence, LeaderThatNeverServesActsOnceOnItsAbsence) {
+  Absences cluster;
+  cluster.intercept<ContactReport>([&] {
+    cluster.run_ms(3000);
+    cluster.make_leader(2);
+  });
+  ASSERT_EQ(cluster.restarted(), Ids{2});
+  const Instant ended_at = cluster.at(2).service().long_absence_ended_at();
+  cluster.intercept<ContactReport>([&] { cluster.make_leader(1); });
+  cluster.run_ms(1000);
+  EXPECT_EQ(cluster.at(2).service().long_absence_ended_at(), ended_at);
+}
+
 }  // namespace
 }  // namespace kvcluster::replica

@@ -28,8 +28,8 @@ class Appends : public ReplicaCluster {
     return id;
   }
   // Node 2 forwards a write that stays in flight. Returns its forward ID.
-  std::uint64_t forward(const char* letter) {
-    return intercept<ConnectionForward>([&] { append(2, letter); }).at(0).id;
+  std::uint64_t forward(const char* letter, std::uint64_t client = kClient) {
+    return intercept<ConnectionForward>([&] { append(2, letter, client); }).at(0).id;
   }
   void answer(std::uint64_t forward_id, ForwardOutcome outcome = ForwardOutcome::kNotLeader) {
     EXPECT_TRUE(at(2).receive(now(), NodeId(1), ForwardReply{forward_id, outcome, {}, {}}));
@@ -50,6 +50,14 @@ class Appends : public ReplicaCluster {
   void evict(std::uint64_t id) {
     table(id).evict();
     page_faults[id] = 1;
+  }
+  // Node 2 forwards a write that waits for the leader's disk.
+  void forward_cold(const char* letter) {
+    call(1, {"SET", "k", ""});
+    evict(1);
+    run_ms(100);
+    append(2, letter);
+    run_ms(10);
   }
   void restart(std::uint64_t id, std::function<void(Options&)> change) {
     configure = std::move(change);
@@ -135,6 +143,20 @@ TEST(Retries, WritesLargerThanABatchKeepTheirOrder) {
   cluster.submit(1, {"APPEND", "k", "a"}, kClient);
   cluster.append(1, "b");
   EXPECT_EQ(cluster.final_value(), bulk("ab"));
+}
+
+// The third level has no report that would hold back the second write, so the leader must keep the
+// first one.
+TEST(Retries, ColdWriteOfAnAbsentMemberIsNotOvertaken) {
+  for (const FeatureLevel level : {kThirdLevel, kSupportedLevels.newest}) {
+    Appends cluster(level);
+    cluster.forward_cold("a");
+    cluster.append(2, "b");
+    cluster.pause_follower();
+    cluster.run_ms(10);
+    cluster.table(1).complete_reads();
+    EXPECT_EQ(cluster.final_value(), bulk("ab"));
+  }
 }
 
 // --- outcomes ---
@@ -229,6 +251,27 @@ TEST(Retries, RequestTimeoutEndsAWaitOnlyIfThereIsALeader) {
   }
 }
 
+TEST(Retries, LeaderThatDoesNotProxyKeepsAWriteThroughAFailedTransfer) {
+  Appends cluster;
+  cluster.restart(1, [](Options& options) { options.forward_to_leader = false; });
+  cluster.pause(2);
+  cluster.at(1).transfer_leadership(cluster.now(), NodeId(2));
+  EXPECT_EQ(cluster.finish(1, cluster.append(1, "a")).reply, kv::Reply::integer(1));
+}
+
+// Only the follower knows how long its client waits. A client of the leader may have the same ID.
+TEST(Retries, LeaderWithAFullLogReturnsAForwardedWriteAfterTheWaitForAnElection) {
+  Appends cluster;
+  cluster.restart(1, [](Options& options) { options.raft.max_uncommitted_bytes = 1000; });
+  cluster.hold_disk(1);
+  cluster.call(1, {"SET", "other", std::string(1000, 'v')});
+  cluster.append(2, "a");
+  EXPECT_TRUE(cluster.intercept<ForwardReply>([&] { cluster.run_ms(550); }).empty());
+  const auto replies = cluster.intercept<ForwardReply>([&] { cluster.run_ms(100); });
+  ASSERT_EQ(replies.size(), 1U);
+  EXPECT_EQ(replies[0].outcome, ForwardOutcome::kNotLeader);
+}
+
 // --- clients that hang up ---
 
 TEST(Retries, HangUpEndsTheWaitForALeader) {
@@ -259,6 +302,27 @@ TEST(Retries, RecentWritesAreDroppedWithALateOne) {
     cluster.append(2, "c");
     EXPECT_EQ(cluster.final_value(), kv::Reply::nil()) << ms;
   }
+}
+
+// The client of "b" hangs up only after its late write has run.
+TEST(Retries, DroppedWriteMakesNoWriteOfAnotherConnectionLate) {
+  Appends cluster;
+  const std::uint64_t late = cluster.forward("a");
+  const std::uint64_t dropped = cluster.forward("x", kOtherClient);
+  cluster.run_ms(500);
+  const std::uint64_t recent = cluster.forward("b");
+  cluster.client_waits[kOtherClient] = ClientWait::kHungUp;
+  cluster.answer(late);
+  cluster.answer(dropped);
+  cluster.run_ms(30);
+  cluster.answer(recent);
+  const auto resent = cluster.intercept<ConnectionForward>([&] { cluster.run_ms(30); });
+  ASSERT_EQ(resent.size(), 2U);
+  ASSERT_TRUE(cluster.at(1).receive(cluster.now(), NodeId(2), resent[0]));
+  cluster.run_ms(100);
+  cluster.hang_up();
+  cluster.answer(resent[1].id);
+  EXPECT_EQ(cluster.final_value(), bulk("ab"));
 }
 
 TEST(Retries, HangUpDropsTheWritesBehindAnUnknownOutcome) {
@@ -319,16 +383,18 @@ TEST(Retries, ColdWriteIsDroppedOnlyByItsNodeAndJustAfterAnOutage) {
 }
 
 TEST(Retries, LeaderReturnsTheColdWritesOfAnAbsentMember) {
-  Appends cluster;
-  cluster.call(1, {"SET", "k", ""});
-  cluster.evict(1);
-  cluster.run_ms(100);
-  cluster.append(2, "a");
-  cluster.run_ms(10);
-  cluster.pause(2);
-  cluster.run_ms(700);
-  cluster.table(1).complete_reads();
-  EXPECT_EQ(cluster.final_value(), bulk(""));
+  for (const bool is_removed : {false, true}) {
+    Appends cluster;
+    cluster.forward_cold("a");
+    cluster.pause(2);
+    if (is_removed) {
+      ASSERT_TRUE(
+          cluster.at(1).change_members(cluster.now(), raft::RemoveMember{NodeId(2)}, false));
+    }
+    cluster.run_ms(700);
+    cluster.table(1).complete_reads();
+    EXPECT_EQ(cluster.final_value(), bulk("")) << is_removed;
+  }
 }
 
 TEST(Retries, LongRequestMakesAWriteLateOnlyTogetherWithAnElection) {

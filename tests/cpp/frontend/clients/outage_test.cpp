@@ -298,6 +298,14 @@ TEST_F(UnconfirmedPop, IsNotReturnedIfTheWriteOfAnotherClientIsDropped) {
   EXPECT_TRUE(worker.is_open);
 }
 
+TEST_F(UnconfirmedPop, IsNotReturnedIfAStoppingNodeDropsTheWriteOfAnotherClient) {
+  lose_majority();
+  connect_with("SET k v").has_hung_up = true;
+  view.node_status.phase = node::Phase::kTransferring;
+  while (!held.empty()) complete(Outcome::kNoLeader);
+  EXPECT_EQ(jobs_after_recovery(), "[]");
+}
+
 TEST_F(UnconfirmedPop, IsNotReturnedIfAClientThatChoosesItsNodeFails) {
   lose_majority();
   connect_with("KV.UNWATCH; SET k v");
@@ -330,6 +338,15 @@ TEST_F(UnconfirmedPop, NoWriteSucceedsAfterItsReturn) {
   EXPECT_THAT(call(worker, "SET later 1"), ::testing::MatchesRegex("-UNCERTAIN[^\n]*"));
   EXPECT_FALSE(worker.is_open);
   EXPECT_EQ(call("EXISTS later"), "0");
+}
+
+TEST_F(UnconfirmedPop, NextWriteRepeatsAFailedConfirmation) {
+  call(worker, "SET done 1");
+  while (!held.empty()) complete(Outcome::kRefused, kv::Reply::error("TRYAGAIN"));
+  release();
+  EXPECT_EQ(call(worker, "SET done 1"), "-TRYAGAIN OK");
+  be_away();
+  EXPECT_EQ(jobs_after_recovery(), "[]");
 }
 
 TEST_F(UnconfirmedPop, TimedConfirmationWaitsForARead) {
