@@ -154,8 +154,14 @@ TEST_P(TreePagesTest, EvictionOfRecentlySeenPageIsNoticed) {
 }
 
 TEST_P(TreePagesTest, LargeValueIsRequestedEntirelyAfterEachEviction) {
-  fill(2, {2U << 20U});
-  for (int i = 0; i < 2; ++i, evict()) {
+  fill(3, {2U << 20U, 2U << 20U, 10});
+  for (int i = 0; i < 2; ++i) {
+    // Earlier requests may still be loading pages, so one eviction may not be enough.
+    ASSERT_TRUE(eventually([&] {
+      evict();
+      await(key_of(2));  // loads the leaf, so that only the value is missing
+      return !view->request(kSpace, key_of(0));
+    }));
     await(key_of(0));
     for (std::size_t end = 1; end < values[0].size(); end += 100'000)
       EXPECT_TRUE(is_resident(values[0].substr(0, end)));
