@@ -5,7 +5,7 @@ from __future__ import annotations
 import random
 import time
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass
 from functools import partial
@@ -19,12 +19,14 @@ from tests.harness import HarnessError
 from tests.harness.jobs.applications import RECONNECT_SECONDS, Applications
 from tests.harness.jobs.stores import ClusterStore, wait_for
 
-# A restart would hide a leak, so this node is only paused and partitioned.
+# A restart would hide a leak, so this node is never killed.
 SURVIVOR = 1
 
 # The buffers and the log must reach their limits in the first quarter. With the default sizes,
 # they would still be filling after an hour at this load. The short log also causes snapshots.
 _FLAGS = (f"--memory-bytes={32 << 20}", f"--retained-log-bytes={64 << 10}")
+# A partition gives the sender an error at once. A packet loss is silent, so TCP backs off.
+_KINDS = ("kill", "pause", "partition", "packet loss")
 # These ranges lie below and above the 5 s after which the leader returns the pops of a silent
 # node. Most of the longer faults also exceed the request timeout of 10 s.
 _FAULT_SECONDS = ((0.5, 5.0), (5.0, 20.0))
@@ -45,10 +47,19 @@ class Fault:
             return [node for node in members if node != SURVIVOR]
         return [target]
 
+    def begin(self, store: ClusterStore, node: int) -> None:
+        actions: dict[str, Callable[[int], None]] = {
+            "kill": store.kill,
+            "pause": store.pause,
+            "partition": store.partition,
+            "packet loss": partial(store.lose_packets, seconds=self.seconds),
+        }
+        actions[self.kind](node)
+
 
 def schedule(rng: random.Random) -> Iterator[Fault]:
     """Yields shuffled rounds of all faults, so that the quarters are comparable."""
-    cases = list(product(("kill", "pause", "partition"), ("leader", "follower"), _FAULT_SECONDS))
+    cases = list(product(_KINDS, ("leader", "follower"), _FAULT_SECONDS))
     while True:
         rng.shuffle(cases)
         for kind, role, seconds in cases:
@@ -76,7 +87,6 @@ def _inject_faults(
     store: ClusterStore, applications: Applications, duration_s: float, rng: random.Random
 ) -> dict[str, int]:
     """Returns the number of faults of each type."""
-    actions = {"kill": store.kill, "pause": store.pause, "partition": store.partition}
     counts: Counter[str] = Counter()
     faults, start = schedule(rng), time.monotonic()
     while (elapsed_s := time.monotonic() - start) < duration_s:
@@ -96,7 +106,7 @@ def _inject_faults(
         )
         try:
             for node in targets:
-                actions[fault.kind](node)
+                fault.begin(store, node)
             applications.run_for(fault.seconds)
         finally:
             # After an interrupt, a paused node would block the producers forever.
