@@ -56,6 +56,7 @@ nav:
       - Troubleshooting: runbooks/troubleshooting.md
   - Reference:
       - Guarantees: reference/guarantees.md
+      - Exceptions: reference/exceptions.md
       - Limits: reference/limits.md
       - Expiry: reference/expiry.md
       - Differences from Redis: reference/differences.md

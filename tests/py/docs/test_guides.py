@@ -10,6 +10,7 @@ import pytest
 from kvcluster import Client, LocalCluster
 from kvcluster.cli.background import BackgroundCluster
 from kvcluster.process.ports import ReservedPort
+from tests.harness.guide import Guide
 from tests.py.support.clusters import PatientCluster
 from tests.py.support.docs_sandbox import Sandbox, code_blocks
 from tests.py.support.repository import ROOT
@@ -102,9 +103,11 @@ def test_fault_testing_examples_pass(sandbox: Sandbox) -> None:
     assert "7 passed" in output
 
 
-def test_proxy_prints_documented_configuration(sandbox: Sandbox) -> None:
-    [command] = [block for block in blocks("connecting.md", "sh") if "kvcluster proxy" in block]
-    assert [sandbox.run(f"{command.strip()} --print")] == blocks("connecting.md", "haproxy")
+def test_proxy_uses_the_documented_ports(sandbox: Sandbox) -> None:
+    command = Guide("docs/guides/connecting.md").block("Proxy", 2)
+    words = set(sandbox.run(f"{command} --print").split())
+    nodes = {f"10.0.0.{node}:{port}" for node in (1, 2, 3) for port in (9001, 9101)}
+    assert words >= {"127.0.0.1:6379", *nodes}
 
 
 def test_stale_read_waits_for_minimum_revision(

@@ -18,7 +18,7 @@ from tests.campaigns.deployment.redis_image.project import (
 from tests.campaigns.deployment.redis_image.starts import REDIS_IMAGE
 from tests.harness.guide import Guide
 
-SWAP = "Swap the image"
+SWAP = "Change the image"
 GO_BACK = "Go back from three nodes"
 RUN_THREE = "Run three nodes"
 BACK_UP = RESTORE = "Back up and restore"
@@ -119,7 +119,7 @@ def discarded_writes(app: Project) -> None:
     app.shell("docker compose stop")  # Without SAVE, only the append-only file is complete.
     start_node(app)
     app.write_to_discard()
-    app.follow("Discard the writes since the swap", 0)
+    app.follow("Discard the writes since the change", 0)
     revert(app)
 
 
