@@ -1,7 +1,8 @@
 """Records a failover in `kvcluster lab` as the animation that the README shows.
 
 After `./dev test`, run `.venv/bin/python .ci/record_lab.py` on an idle machine. The frames are
-screenshots of the real lab, played at their real speed. Only the captions are added.
+screenshots of the real lab, played at their real speed. Only the captions are added. On a busy machine,
+the frames differ more, and the file can exceed the 1 MB that tests/py/docs/test_readme.py allows.
 """
 
 import io
@@ -20,7 +21,6 @@ from PIL import Image
 from playwright.sync_api import Page, expect, sync_playwright
 
 ANIMATION = Path(__file__).resolve().parents[1] / "docs/course/lab.gif"
-MAX_BYTES = 1_000_000
 FRAME_MS = 250
 TIMEOUT_MS = 120_000
 ADD_CAPTION = """() => {
@@ -112,8 +112,6 @@ def main(output: Path) -> None:
         page.set_default_timeout(TIMEOUT_MS)
         page.goto(url)
         animation = record_failover(page)
-    if len(animation) > MAX_BYTES:
-        sys.exit(f"the animation has {len(animation)} bytes, over {MAX_BYTES}. Use fewer frames.")
     output.write_bytes(animation)
     print(f"wrote {len(animation)} bytes to {output}")
 
