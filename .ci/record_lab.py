@@ -1,8 +1,8 @@
 """Records a failover in `kvcluster lab` as the animation that the README shows.
 
 After `./dev test`, run `.venv/bin/python .ci/record_lab.py` on an idle machine. The frames are
-screenshots of the real lab, played at their real speed. Only the captions are added. On a busy machine,
-the frames differ more, and the file can exceed the 1 MB that tests/py/docs/test_readme.py allows.
+screenshots of the real lab, played at their real speed. Only the captions are added. On a busy
+machine, the frames differ more, and the file can exceed the 1 MB that the README's test allows.
 """
 
 import io
