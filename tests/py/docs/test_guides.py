@@ -106,7 +106,7 @@ def test_fault_testing_examples_pass(sandbox: Sandbox) -> None:
 def test_proxy_uses_the_documented_ports(sandbox: Sandbox) -> None:
     command = Guide("docs/guides/connecting.md").block("Proxy", 2)
     words = set(sandbox.run(f"{command} --print").split())
-    nodes = {f"kv{node}.example.com:{port}" for node in (1, 2, 3) for port in (9001, 9101)}
+    nodes = {f"ipv4@kv{node}.example.com:{port}" for node in (1, 2, 3) for port in (9001, 9101)}
     assert words >= {"127.0.0.1:6379", *nodes}
 
 
