@@ -110,6 +110,11 @@ def test_proxy_uses_the_documented_ports(sandbox: Sandbox) -> None:
     assert words >= {"127.0.0.1:6379", *nodes}
 
 
+def test_proxy_prints_documented_configuration(sandbox: Sandbox) -> None:
+    [command] = [block for block in blocks("connecting.md", "sh") if "--print" in block]
+    assert [sandbox.run(command)] == blocks("connecting.md", "haproxy")
+
+
 def test_stale_read_waits_for_minimum_revision(
     sandbox: Sandbox, cluster: LocalCluster, client: Client
 ) -> None:
