@@ -34,8 +34,6 @@ def main() -> None:
                     f"{value!r} in the cache",
                     timeout=TIMEOUT_SECONDS,
                 )
-                # A follower that applies the write while a first read waits invalidates that key.
-                assert reads(reader, value)
                 before = get_calls(reader)
                 assert reads(reader, value)
                 assert get_calls(reader) == before, "the values were not cached"
