@@ -189,7 +189,7 @@ SimulationResult Cluster::run() {
   result_.frames = network_.frames_sent();
   for (std::uint8_t id = 1; id <= profile_.nodes; ++id) result_.syncs += node(id).workers().syncs();
   result_.terms = invariants_.newest_term().value();
-  result_.committed = invariants_.committed().value();
+  result_.committed = invariants_.committed_entries();
   result_.coverage = coverage_;
   result_.timeline = trace_.take_timeline();
   return std::move(result_);

@@ -166,6 +166,8 @@ class Invariants {
   // Returns the last synced entry of the node's log.
   [[nodiscard]] raft::EntryId synced(std::uint8_t node) const { return nodes_[node].synced.last(); }
   [[nodiscard]] Index committed() const { return committed_.index; }
+  // Differs from committed(), because the log of a restored cluster starts at a very large index.
+  [[nodiscard]] std::size_t committed_entries() const { return configs_at_commit_.size(); }
   // The number of log indexes at which any node has appended an entry.
   [[nodiscard]] std::size_t logged_indexes() const { return entries_.size(); }
   [[nodiscard]] Term newest_term() const { return newest_term_; }
