@@ -180,9 +180,9 @@ bool push_invalidations(const PushBatch& batch, KeyWatch& watch, const Blocker& 
       tracked.fence_revision = batch.ring.last();
       tracked.fence_reply = batch.queue.next_number();
     }
-    if (mutated(Mutant::kInvalidationOvertakes)) tracked.fence_reply = 0;
     // Do not wait for a blocked command. It may never return, and its reply is not cached.
-    const bool only_blocked = blocker.active() && batch.queue.size() == 1 && !blocker.is_writing();
+    bool only_blocked = blocker.active() && batch.queue.size() == 1 && !blocker.is_writing();
+    if (mutated(Mutant::kInvalidationOvertakes)) only_blocked = true;
     if (batch.queue.first_unsent() < tracked.fence_reply && !only_blocked) return false;
     if (std::exchange(tracked.invalidate_all, false) || watch.cursor.next < batch.ring.oldest()) {
       send_invalidation(batch, tracked, kv::Reply::nil());
@@ -194,7 +194,7 @@ bool push_invalidations(const PushBatch& batch, KeyWatch& watch, const Blocker& 
     changed.clear();
     const auto revision = batch.ring.read(watch.cursor, [&](const kv::Change& change) {
       batch.budget -= std::min<std::size_t>(batch.budget, 1);
-      if (tracked.is_tracked(change.key) &&
+      if (tracked.may_be_stale(change.key) &&
           is_visible(batch.client.permissions.get(), change.key, meter))
         changed.push_back({Bytes(change.key), is_caused_by_request(change)});
     });

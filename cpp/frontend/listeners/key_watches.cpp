@@ -10,8 +10,11 @@ namespace kvcluster::frontend {
 
 void TrackedKeys::track(BytesView key, std::uint64_t reply, std::size_t limit) {
   if (replies.size() >= limit + kMaxToEvict) overflow();
-  const auto [it, is_new] = replies.insert_or_assign(Bytes(key), reply);
+  const auto [it, is_new] = replies.try_emplace(Bytes(key), reply, reply);
   if (is_new) key_bytes += key.size();
+  // A script reports its keys with its reply, when later commands may have tracked them already.
+  it->second = {.first = std::min(it->second.first, reply),
+                .last = std::max(it->second.last, reply)};
 }
 
 void TrackedKeys::overflow() {
@@ -32,7 +35,7 @@ std::vector<Bytes> TrackedKeys::evict(std::size_t count, std::uint64_t first_uns
     auto next = replies.upper_bound(last_evicted);
     if (next == replies.end()) next = replies.begin();
     last_evicted = next->first;
-    if (next->second >= first_unsent) continue;
+    if (next->second.last >= first_unsent) continue;
     key_bytes -= last_evicted.size();
     evicted.push_back(last_evicted);
     replies.erase(next);
@@ -53,20 +56,26 @@ const Bytes* Tracking::prefix_of(BytesView key) const {
   return key.starts_with(candidate) ? &candidate : nullptr;
 }
 
-bool TrackedKeys::is_tracked(BytesView key) const {
-  return replies.contains(key) || tracking.prefix_of(key) != nullptr;
+bool TrackedKeys::may_be_stale(BytesView key) const {
+  const auto found = replies.find(key);
+  return (found != replies.end() && found->second.first < fence_reply) ||
+         tracking.prefix_of(key) != nullptr;
 }
 
 void TrackedKeys::untrack(BytesView key) {
   const auto found = replies.find(key);
-  if (found == replies.end() || found->second >= fence_reply) return;
+  if (found == replies.end()) return;
+  if (found->second.last >= fence_reply) {
+    found->second.first = fence_reply;
+    return;
+  }
   key_bytes -= key.size();
   replies.erase(found);
 }
 
 void TrackedKeys::untrack_all() {
   std::erase_if(replies, [this](const auto& key) {
-    const bool sent = key.second < fence_reply;
+    const bool sent = key.second.last < fence_reply;
     if (sent) key_bytes -= key.first.size();
     return sent;
   });

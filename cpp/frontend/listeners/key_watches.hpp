@@ -44,6 +44,11 @@ struct TrackedKeys {
   static constexpr std::size_t kMaxToEvict = 100'000;
   static constexpr std::size_t kEntryBytes = 128;  // overhead per map entry
 
+  struct ReplyRange {  // reply numbers, inclusive
+    std::uint64_t first;
+    std::uint64_t last;
+  };
+
   // Tracks a key whose value may be in reply number `reply`.
   void track(BytesView key, std::uint64_t reply, std::size_t limit);
   // Replaces the tracked keys with one pending invalidation of all keys.
@@ -57,20 +62,21 @@ struct TrackedKeys {
   void untrack(BytesView key);
   void untrack_all();
 
-  [[nodiscard]] bool is_tracked(BytesView key) const;
+  // Whether a change of `key` up to `fence_revision` requires an invalidation.
+  [[nodiscard]] bool may_be_stale(BytesView key) const;
   [[nodiscard]] bool tracks_next_read() const;
 
   Tracking tracking;
   bool caching = false;          // set by CLIENT CACHING
   bool redirect_broken = false;  // the redirect target has disconnected
-  // Maps each tracked key to the number of the latest reply that may contain its value.
-  std::map<Bytes, std::uint64_t, std::less<>> replies{};
+  // Maps each tracked key to the replies that may contain its value, since its last invalidation.
+  std::map<Bytes, ReplyRange, std::less<>> replies{};
   std::size_t key_bytes = 0;
   Bytes last_evicted{};             // round-robin eviction cursor
   std::set<Index> own_revisions{};  // NOLOOP
   bool invalidate_all = false;      // too many keys, or the permissions have changed
   // Changes up to `fence_revision` are sent only after all replies before `fence_reply`.
-  // Otherwise an old value could arrive after its invalidation.
+  // Otherwise an old value could arrive after its invalidation. The other replies reflect them.
   Index fence_revision{};
   std::uint64_t fence_reply = 0;
 };

@@ -109,6 +109,22 @@ TEST_F(FrontendTracking, LaterReadDoesNotDelayInvalidation) {
   EXPECT_EQ(pushes(), invalidation("a"));
 }
 
+// A follower applies a write while the read waits for it. redis-py does not cache a reply if an
+// invalidation of its key arrives first.
+TEST_F(FrontendTracking, FirstReadIsNotInvalidatedByChangeThatItSees) {
+  track();
+  read("a");
+  send({"MGET", "a", "b"});
+  change_in_one_entry({"a", "b"});
+  change("a");
+  EXPECT_EQ(pushes(), "");
+  connection().complete(
+      {.id = only_request().id, .index = {}, .reply = kv::Reply::nil(), .applied = ring.last()});
+  EXPECT_EQ(pushes(), invalidation("a") + "_\r\n");
+  change_in_one_entry({"a", "b"});
+  EXPECT_EQ(pushes(), invalidation("a") + invalidation("b"));
+}
+
 TEST_F(FrontendTracking, OptinRequiresCachingYes) {
   track({"OPTIN"});
   read("a");
