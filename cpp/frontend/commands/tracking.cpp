@@ -82,13 +82,7 @@ bool evict_excess_keys(const PushBatch& batch, TrackedKeys& tracked) {
   return keys.empty() || tracked.replies.size() <= limit;
 }
 
-bool has_saved_reply(const kv::StateMachine& state, BytesView request) {
-  if (kv::peek_operation(request) == kv::Operation::kTransaction) {
-    return std::ranges::any_of(kv::decode_transaction(request).value().requests,
-                               [&](BytesView command) { return has_saved_reply(state, command); });
-  }
-  if (kv::peek_operation(request) != kv::Operation::kOnce) return false;
-  const kv::OnceRequest once = kv::decode_once(request).value();
+bool has_saved_reply(const kv::StateMachine& state, const kv::OnceRequest& once) {
   const auto user = state.users()->find(once.user.empty() ? kv::kDefaultUser : once.user);
   if (user == state.users()->end()) return false;
   const auto session =
@@ -131,9 +125,16 @@ void track_script_reads(KeyWatches& watches, std::size_t max_keys, const ClientS
 
 void track_replay(const CommandCall& call, BytesView request, KeyWatches& watches) {
   TrackedKeys* const tracked = watches.tracked(call.client.id);
-  const kv::StateMachine* const state = call.view.state();
-  if (tracked != nullptr && state != nullptr && has_saved_reply(*state, request))
-    tracked->overflow();
+  if (tracked == nullptr) return;
+  if (kv::peek_operation(request) == kv::Operation::kTransaction) {
+    const auto transaction = kv::decode_transaction(request).value();
+    for (const BytesView command : transaction.requests) track_replay(call, command, watches);
+  } else if (kv::peek_operation(request) == kv::Operation::kOnce) {
+    tracked->after_last_replay = call.queue.next_number() + 1;
+    const kv::StateMachine* const state = call.view.state();
+    if (state != nullptr && has_saved_reply(*state, kv::decode_once(request).value()))
+      tracked->overflow();
+  }
 }
 
 void track_own_write(KeyWatches& watches, const ClientState& client, Index index) {
@@ -180,10 +181,12 @@ bool push_invalidations(const PushBatch& batch, KeyWatch& watch, const Blocker& 
       tracked.fence_revision = batch.ring.last();
       tracked.fence_reply = batch.queue.next_number();
     }
-    // Do not wait for a blocked command. It may never return, and its reply is not cached.
-    bool only_blocked = blocker.active() && batch.queue.size() == 1 && !blocker.is_writing();
-    if (mutated(Mutant::kInvalidationOvertakes)) only_blocked = true;
-    if (batch.queue.first_unsent() < tracked.fence_reply && !only_blocked) return false;
+    // Do not wait for a blocked command. It may never return, and it runs again before it does.
+    if (blocker.active() && batch.queue.size() == 1 && !blocker.is_writing())
+      tracked.fence_reply = std::min(tracked.fence_reply, batch.queue.first_unsent());
+    bool must_wait = batch.queue.first_unsent() < tracked.fence_reply;
+    if (mutated(Mutant::kInvalidationOvertakes)) must_wait = false;
+    if (must_wait) return false;
     if (std::exchange(tracked.invalidate_all, false) || watch.cursor.next < batch.ring.oldest()) {
       send_invalidation(batch, tracked, kv::Reply::nil());
       tracked.untrack_all();

@@ -119,6 +119,7 @@ void Watcher::push_invalidations_through(Index revision, std::uint64_t reply) {
   for (KeyWatch& watch : watches_.of(client_.id)) {
     // An overflow has forgotten the keys of the pending replies, so it must follow them.
     if (!watch.tracked || watch.tracked->invalidate_all || watch.cursor.next > revision) continue;
+    if (queue_.first_unsent() < watch.tracked->after_last_replay) continue;
     watch.tracked->fence_revision = revision;
     watch.tracked->fence_reply = queue_.first_unsent();
     std::size_t budget = SIZE_MAX;

@@ -79,6 +79,8 @@ struct TrackedKeys {
   // Otherwise an old value could arrive after its invalidation. The other replies reflect them.
   Index fence_revision{};
   std::uint64_t fence_reply = 0;
+  // The reply after that of the latest KV.ONCE. A replayed reply can be older than earlier replies.
+  std::uint64_t after_last_replay = 0;
 };
 
 struct KeyWatch {

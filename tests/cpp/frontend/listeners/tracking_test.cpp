@@ -125,6 +125,32 @@ TEST_F(FrontendTracking, FirstReadIsNotInvalidatedByChangeThatItSees) {
   EXPECT_EQ(pushes(), invalidation("a") + invalidation("b"));
 }
 
+// This node applies the first attempt and a later change only after it has received the retry.
+TEST_F(FrontendTracking, ReplayedReplyPrecedesInvalidationInPipeline) {
+  track();
+  send({"GET", "other"});
+  const Submitted earlier = only_request();
+  send_bytes("MULTI\r\nGET a\r\nKV.ONCE c 1 EXEC\r\n");
+  const Submitted retry = only_request();
+  change("a");
+  connection().complete(
+      {.id = earlier.id, .index = {}, .reply = kv::Reply::nil(), .applied = ring.last()});
+  reply(retry.id, kv::Reply::array({kv::Reply::bulk("old")}));
+  EXPECT_EQ(pushes(), "_\r\n+OK\r\n+QUEUED\r\n*1\r\n$3\r\nold\r\n" + invalidation("a"));
+}
+
+TEST_F(FrontendTracking, KeyOfBlockedReadStaysTracked) {
+  track();
+  read("b");
+  send({"XREAD", "BLOCK", "0", "STREAMS", "a", "0"});
+  change_in_one_entry({"a", "b"});
+  EXPECT_EQ(pushes(), invalidation("b"));
+  reply(only_request().id, kv::Reply::bulk("entries"));
+  EXPECT_EQ(pushes(), "$7\r\nentries\r\n");
+  change("a");
+  EXPECT_EQ(pushes(), invalidation("a"));
+}
+
 TEST_F(FrontendTracking, OptinRequiresCachingYes) {
   track({"OPTIN"});
   read("a");
