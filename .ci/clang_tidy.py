@@ -19,6 +19,52 @@ TIDY = "clang-tidy-19"
 # A unity file includes sources on purpose, and the compiler options are for GCC.
 FLAGS = ("--checks=-bugprone-suspicious-include", "--extra-arg=-Wno-unknown-warning-option")
 ROOT = pathlib.Path(__file__).resolve().parent.parent
+QUICK_BASE = "a6326ce5"  # version 0.7.0
+
+
+def sources_of(entry: dict[str, str]) -> list[pathlib.Path]:
+    """A unity file includes its sources by absolute path. A few sources are compiled alone."""
+    text = pathlib.Path(entry["file"]).read_text()
+    names = re.findall('^#include "(/.*)"', text, re.M) or [entry["file"]]
+    return [pathlib.Path(name) for name in names]
+
+
+def added_files() -> list[pathlib.Path]:
+    """Returns the C++ files that were added, and not just moved, after QUICK_BASE."""
+    names: list[str] = []
+    for query in (
+        ["diff", "--name-only", "--find-renames", "--diff-filter=A", QUICK_BASE],
+        ["ls-files", "--others", "--exclude-standard"],
+    ):
+        result = subprocess.run(
+            ["git", *query, "--", "*.[ch]pp"], cwd=ROOT, stdout=subprocess.PIPE, text=True
+        )
+        if result.returncode != 0:
+            sys.exit(f"--quick needs the commit {QUICK_BASE}. Use a full clone, or omit --quick")
+        names += result.stdout.splitlines()
+    return sorted(ROOT / name for name in names)
+
+
+def write_quick_database(entries: list[dict[str, str]], build: pathlib.Path) -> None:
+    """Writes unity files that include only the added files, and their compile commands."""
+    owners: dict[pathlib.Path, int] = {}
+    for number, entry in enumerate(entries):
+        for source in sources_of(entry):
+            owners[source] = owners[source.parent] = number
+    groups: dict[int, str] = {}
+    for file in added_files():
+        # A header is compiled with the flags of a source in its directory.
+        owner = owners.get(file if file.suffix == ".cpp" else file.parent)
+        if owner is not None:
+            groups[owner] = groups.get(owner, "") + f'#include "{file}"\n'
+    build.mkdir(exist_ok=True)
+    selected = []
+    for number, text in groups.items():
+        entry, unity = entries[number], build / f"added_{number}.cxx"
+        unity.write_text(text)
+        command = entry["command"].replace(entry["file"], str(unity))
+        selected.append(entry | {"file": str(unity), "command": command})
+    (build / "compile_commands.json").write_text(json.dumps(selected))
 
 
 def cache_key(entry: dict[str, str], tool_config: bytes) -> str:
@@ -30,10 +76,7 @@ def cache_key(entry: dict[str, str], tool_config: bytes) -> str:
     preprocessed = subprocess.run(
         [*command, "-E", "-P"], cwd=entry["directory"], capture_output=True, check=True
     ).stdout
-    # A unity file includes its sources by absolute path. A few sources are compiled alone.
-    text = pathlib.Path(entry["file"]).read_text()
-    names = re.findall('^#include "(/.*)"', text, re.M) or [entry["file"]]
-    sources = [pathlib.Path(name).read_bytes() for name in names]
+    sources = [source.read_bytes() for source in sources_of(entry)]
     return hashlib.sha256(b"\0".join([tool_config, *sources, preprocessed])).hexdigest()
 
 
@@ -58,8 +101,13 @@ def main() -> int:
     parser.add_argument("--build", type=pathlib.Path, required=True)
     parser.add_argument("--jobs", type=int, default=1)
     parser.add_argument("--all", action="store_true", help="ignore cached results")
+    parser.add_argument("--quick", action="store_true", help=f"skip the files of {QUICK_BASE}")
     options = parser.parse_args()
 
+    if options.quick:
+        database = json.loads((options.build / "compile_commands.json").read_text())
+        options.build = options.build.resolve() / "quick"
+        write_quick_database(database, options.build)
     (options.build / "passed").mkdir(exist_ok=True)
     version = subprocess.run([TIDY, "--version"], capture_output=True, check=True).stdout
     tool_config = version + " ".join(FLAGS).encode() + (ROOT / ".clang-tidy").read_bytes()

@@ -70,6 +70,7 @@ kv_find_library(lua lua5.1/lua.hpp lua5.1-c++ liblua5.1-0-dev)
 kv_find_library(tcmalloc gperftools/tcmalloc.h tcmalloc_minimal libgoogle-perftools-dev)
 
 kv_find_library(asio asio.hpp "" libasio-dev)
+kv_find_library(toml toml++/toml.h "" libtomlplusplus-dev)
 kv_find_library(xxhash xxhash.h "" libxxhash-dev)
 
 if(KVCLUSTER_BUILD_TESTS)
@@ -86,6 +87,18 @@ if(KVCLUSTER_BUILD_PYTHON)
 endif()
 
 kv_fail_if_missing()
+
+# check_lmdb_version() applies the same limits to the library that a program has loaded.
+file(STRINGS "${KVCLUSTER_lmdb_INCLUDE}/lmdb.h" kv_lmdb_version
+     REGEX "^#define MDB_VERSION_(MAJOR|MINOR|PATCH)")
+string(REGEX MATCHALL "[0-9]+" kv_lmdb_version "${kv_lmdb_version}")
+list(JOIN kv_lmdb_version "." kv_lmdb_version)
+if(kv_lmdb_version VERSION_LESS 0.9 OR kv_lmdb_version VERSION_GREATER 0.9.70)
+  message(FATAL_ERROR "${KVCLUSTER_lmdb_INCLUDE}/lmdb.h is from LMDB ${kv_lmdb_version}, but "
+                      "kvcluster knows only the page format of LMDB 0.9, up to 0.9.70.\n"
+                      "Install that version, and name its files with\n"
+                      "  -DKVCLUSTER_lmdb_INCLUDE=DIRECTORY -DKVCLUSTER_lmdb_LIBRARY=FILE\n")
+endif()
 
 target_link_libraries(kvcluster::dep_asio INTERFACE Threads::Threads)
 target_compile_definitions(kvcluster::dep_asio INTERFACE ASIO_STANDALONE ASIO_NO_DEPRECATED)

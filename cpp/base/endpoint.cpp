@@ -17,6 +17,14 @@ std::string Endpoint::text() const {
   return (host.contains(':') ? "[" + host + "]:" : host + ":") + std::to_string(port);
 }
 
+bool is_host_text(BytesView host) {
+  constexpr std::size_t kMaxBytes = 255;  // RFC 1035, 2.3.4
+  constexpr BytesView kAllowed =
+      "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789.-_:%";
+  return !host.empty() && host.size() <= kMaxBytes &&
+         host.find_first_not_of(kAllowed) == BytesView::npos;
+}
+
 Result<Endpoint> parse_endpoint(BytesView text) {
   const std::size_t colon = text.rfind(':');
   if (colon == BytesView::npos) return invalid_address(text, "the port is missing");
@@ -27,7 +35,7 @@ Result<Endpoint> parse_endpoint(BytesView text) {
   } else if (host.find(':') != BytesView::npos) {
     return invalid_address(text, "put an IPv6 address in brackets");
   }
-  if (host.empty()) return invalid_address(text, "the host is missing");
+  if (!is_host_text(host)) return invalid_address(text, "the host is missing or invalid");
   unsigned port = 0;
   const char* const end = digits.data() + digits.size();
   const auto [parsed_end, error] = std::from_chars(digits.data(), end, port);

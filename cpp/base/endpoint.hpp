@@ -18,6 +18,9 @@ struct Endpoint {
   friend bool operator==(const Endpoint&, const Endpoint&) = default;
 };
 
+// Returns true if `host` has the length and the characters of a name or an IP address.
+[[nodiscard]] bool is_host_text(BytesView host);
+
 // Parses "host:port" or "[v6]:port". Errors: kInvalidArgument.
 [[nodiscard]] Result<Endpoint> parse_endpoint(BytesView text);
 

@@ -110,6 +110,7 @@ namespace kvcluster {
   X(SubscribeGetsLoading, "a command that Redis accepts while it loads fails with LOADING")   \
   X(AbandonedWriteRuns, "a write that an outage delayed runs after its client has hung up")   \
   X(UnreadInputRuns, "input that lay unread in an outage runs after its client has hung up")  \
+  X(RetransmittedInputRuns, "input that an outage delayed runs before its hang-up arrives")   \
   X(StaleForwardAccepted, "the leader accepts a write from a member that was silent")         \
   X(AbsenceIgnored, "a node keeps its old connections after a long absence")                  \
   X(CommittedReplyDropped, "a node that was away closes connections before it replies")       \

@@ -2,42 +2,28 @@
 
 #include <fmt/format.h>
 
-#include <charconv>
+#include <algorithm>
+#include <utility>
+
+#include "base/endpoint.hpp"
 
 namespace kvcluster::client {
 
-std::string Address::text() const {
-  if (host.find(':') != std::string::npos) return fmt::format("[{}]:{}", host, port);
-  return fmt::format("{}:{}", host, port);
-}
+std::string Address::text() const { return Endpoint{host, port}.text(); }
 
 Result<Address> parse_address(BytesView text, BytesView default_host) {
-  const auto invalid = [text] {
-    return fail(
-        ErrorCode::kInvalidArgument,
-        fmt::format("invalid address '{}': expected host:port with a port from 1 to 65535", text));
-  };
-  BytesView host = default_host;
-  BytesView port = text;
-  if (const auto colon = text.rfind(':'); colon != BytesView::npos) {
-    host = text.substr(0, colon);
-    port = text.substr(colon + 1);
-    if (host.starts_with('[') && host.ends_with(']')) {
-      host = host.substr(1, host.size() - 2);
-    } else if (host.find(':') != BytesView::npos) {
-      return invalid();  // an IPv6 address without brackets is ambiguous
-    }
-  }
-  std::uint16_t number = 0;
-  const char* const end = port.data() + port.size();
-  const auto [parsed_end, error] = std::from_chars(port.data(), end, number);
-  if (host.empty() || error != std::errc{} || parsed_end != end || number == 0) return invalid();
-  return Address{std::string(host), number};
+  auto endpoint = parse_endpoint(text.contains(':') ? std::string(text)
+                                                    : fmt::format("[{}]:{}", default_host, text));
+  if (endpoint) return Address{std::move(endpoint->host), endpoint->port};
+  return fail(
+      ErrorCode::kInvalidArgument,
+      fmt::format("invalid address '{}': expected host:port with a port from 1 to 65535", text));
 }
 
 Result<std::vector<Address>> parse_addresses(BytesView text, BytesView default_host) {
   std::vector<Address> addresses;
   while (true) {
+    text.remove_prefix(std::min(text.find_first_not_of(' '), text.size()));
     const auto comma = text.find(',');
     std::string item(text.substr(0, comma));
     const bool has_host =

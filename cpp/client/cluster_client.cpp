@@ -7,7 +7,6 @@
 #include <utility>
 
 #include "client/error_kind.hpp"
-#include "kv/error_line.hpp"
 
 namespace kvcluster::client {
 namespace {
@@ -30,6 +29,12 @@ std::vector<std::string> handshake_command(const Options& options) {
   return command;
 }
 
+// Returns the error reply if it ends the call. Errors: kUnavailable otherwise.
+Result<kv::Reply> handshake_error(const Address& address, const std::string& error) {
+  if (is_final_in_handshake(error)) return kv::Reply::error(error);
+  return fail(ErrorCode::kUnavailable, fmt::format("{}: {}", address.text(), error));
+}
+
 // Asks the node for early errors in an outage. The reply also proves that the node has admitted the
 // connection. Under TLS, it rejects a client certificate only after the client has finished its
 // handshake (RFC 8446, 2), and a write sent before that would have an unknown outcome.
@@ -43,8 +48,7 @@ Result<kv::Reply> introduce(Connection& connection, const Address& address, Dead
       error->text.starts_with("ERR unknown command")) {
     return kv::Reply::ok();
   }
-  if (error->text != kv::kTooManyClients) return reply;
-  return fail(ErrorCode::kUnavailable, fmt::format("{}: {}", address.text(), error->text));
+  return handshake_error(address, error->text);
 }
 
 }  // namespace
@@ -61,10 +65,8 @@ Result<kv::Reply> ClusterClient::open(Deadline deadline) {
     auto reply = opened->call(command, deadline);
     // The caller's command has not been sent, so it cannot have been applied.
     if (!reply) return fail(ErrorCode::kUnavailable, reply.error().context);
-    if (const auto* error = std::get_if<kv::ErrorReply>(&reply->value)) {
-      if (classify_error(error->text) == ErrorKind::kNotAdmitted) return reply;
-      return fail(ErrorCode::kUnavailable, fmt::format("{}: {}", address.text(), error->text));
-    }
+    if (const auto* error = std::get_if<kv::ErrorReply>(&reply->value))
+      return handshake_error(address, error->text);
   }
   connections_.emplace(address, std::move(*opened));
   return kv::Reply::ok();
@@ -77,15 +79,19 @@ Status ClusterClient::connect() {
   return {};
 }
 
-Result<kv::Reply> ClusterClient::call_once(const std::vector<std::string>& args, Attempt attempt) {
+void ClusterClient::call_once(const std::vector<std::string>& args, Attempt attempt,
+                              RetriedCall& call) {
   const Deadline begin = Clock::now();
   if (!connections_.contains(directory_.current())) {
     auto handshake = open(begin + attempt.connect_timeout);
-    if (!handshake || handshake->is_error()) return handshake;
+    if (!handshake) return call.on_connection_error(handshake.error().context, false, now());
+    if (handshake->is_error()) return call.on_handshake_error(std::move(*handshake));
   }
   auto reply = connections_.at(directory_.current()).call(args, begin + attempt.total_timeout);
-  if (!reply) connections_.erase(directory_.current());
-  return reply;
+  if (reply) return call.on_reply(std::move(*reply), now());
+  connections_.erase(directory_.current());
+  call.on_connection_error(reply.error().context, reply.error().code != ErrorCode::kUnavailable,
+                           now());
 }
 
 Result<kv::Reply> ClusterClient::call(const std::vector<std::string>& args, CommandKind kind) {
@@ -100,13 +106,7 @@ Result<kv::Reply> ClusterClient::call(const std::vector<std::string>& args, Comm
       std::this_thread::sleep_for(Duration(random_.between(max_delay / 2, max_delay)));
       continue;
     }
-    auto reply = call_once(args, std::get<Attempt>(step));
-    if (reply) {
-      call.on_reply(std::move(*reply), now());
-    } else {
-      call.on_connection_error(reply.error().context, reply.error().code != ErrorCode::kUnavailable,
-                               now());
-    }
+    call_once(args, std::get<Attempt>(step), call);
   }
 }
 

@@ -41,10 +41,10 @@ class ClusterClient {
   [[nodiscard]] Status connect();
 
  private:
-  // Errors: kUnavailable if nothing was sent. After any other error, the command may have arrived.
-  [[nodiscard]] Result<kv::Reply> call_once(const std::vector<std::string>& args, Attempt attempt);
-  // Connects and sends the handshake command. An authentication error is returned as a reply. Any
-  // other error reply is treated as a connection failure.
+  // Makes one attempt, and reports its outcome to `call`.
+  void call_once(const std::vector<std::string>& args, Attempt attempt, RetriedCall& call);
+  // Connects and sends the handshake command. An error that ends the call is returned as a reply.
+  // Any other error reply is treated as a connection failure.
   [[nodiscard]] Result<kv::Reply> open(Deadline deadline);
 
   Options options_;

@@ -14,7 +14,10 @@
 #include <string>
 #include <string_view>
 
+#include "base/endpoint.hpp"
+#include "base/flag_checks.hpp"
 #include "base/help_formatter.hpp"
+#include "base/secret_text.hpp"
 #include "client/address.hpp"
 #include "client/cluster_client.hpp"
 #include "client/error_kind.hpp"
@@ -96,16 +99,19 @@ int report(const Settings& settings, ExitCode code, const char* outcome, const s
   return code;
 }
 
-// Returns the first line of --password-file, or "" if it is unset. Errors: kIo, kInvalidArgument.
+// Returns the first password of --password-file, or "" if it is unset.
+// Errors: kIo, kInvalidArgument.
 Result<std::string> read_password(const Settings& settings) {
   if (settings.password_file.empty()) return std::string();
   std::ifstream file(settings.password_file);
-  std::string line;
-  if (!file) return fail(ErrorCode::kIo, "cannot read " + settings.password_file);
-  if (!std::getline(file, line) || line.empty()) {
-    return fail(ErrorCode::kInvalidArgument, "no password in " + settings.password_file);
-  }
-  return line.substr(0, line.find('\r'));
+  std::string text(std::size_t{1} << 20U, '\0');  // the bound for an endless file
+  file.read(text.data(), std::ssize(text));
+  if (!file.eof()) return fail(ErrorCode::kIo, "cannot read " + settings.password_file);
+  text.resize(static_cast<std::size_t>(file.gcount()));
+  const auto passwords = parse_secrets(text);
+  if (passwords) return std::string(passwords->front());
+  return fail(ErrorCode::kInvalidArgument,
+              settings.password_file + ": " + passwords.error().context);
 }
 
 // The TLS options are named as in redis-cli. Any of them enables TLS. Errors: kInvalidArgument.
@@ -128,7 +134,8 @@ int report_error_reply(const Settings& settings, const std::string& text) {
   const client::ErrorKind kind = client::classify_error(text);
   if (kind == client::ErrorKind::kApplied) return report(settings, kUnknown, "applied", text);
   if (kv::error_code(text) == "SCRIPTFAILED") return report(settings, kUsage, "not applied", text);
-  const bool is_command_error = kind == client::ErrorKind::kRefused;
+  const bool is_command_error =
+      kind == client::ErrorKind::kRefused || kv::error_code(text) == "ERR";
   return report(settings, is_command_error ? kUsage : kNotApplied, "refused", text);
 }
 
@@ -177,6 +184,10 @@ int run(const Settings& settings, const client::ParsedCommand& request, client::
 }
 
 Result<std::vector<client::Address>> parse_nodes(const Settings& settings) {
+  if (!is_host_text(settings.host)) {
+    return fail(ErrorCode::kInvalidArgument,
+                fmt::format("--host: '{}' must be a host name or an IP address", settings.host));
+  }
   std::vector<client::Address> nodes;
   if (settings.port != 0) nodes.push_back({settings.host, settings.port});
   if (!settings.nodes.empty()) {
@@ -215,8 +226,7 @@ int main(int argc, char** argv) {
                  "User name for authentication [default: the user named `default`]")
       ->envname("KVCLUSTER_USER")
       ->type_name("NAME");
-  app.add_option("--password-file", settings.password_file,
-                 "File that contains the password on its first line")
+  app.add_option("--password-file", settings.password_file, "File that contains the password")
       ->envname("KVCLUSTER_PASSWORD_FILE")
       ->type_name("FILE");
   app.add_flag("--tls", settings.tls, "Connect with TLS and verify the server certificate");
@@ -253,6 +263,8 @@ int main(int argc, char** argv) {
       return value.empty() ? "the value is empty. Give one, or omit the flag" : "";
     });
   }
+  for (const char* flag : {"--port", "--timeout-ms", "--seq"})
+    app.get_option(flag)->check(check_decimal);
   id->needs(sequence);
   sequence->needs(id);
   app.require_subcommand(1);

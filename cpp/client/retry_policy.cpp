@@ -81,8 +81,7 @@ void RetriedCall::handle_error(kv::Reply reply, Instant now) {
   std::string reason = directory_.current().text() + ": " + error;
   switch (error_kind) {
     case ErrorKind::kNotAdmitted:
-      if (maybe_applied_) return finish(fail(ErrorCode::kTimeout, std::move(reason)));
-      [[fallthrough]];
+      return reject_attempt(std::move(reply));
     case ErrorKind::kRefused:
     case ErrorKind::kApplied:
       return finish(std::move(reply));
@@ -104,6 +103,13 @@ void RetriedCall::handle_error(kv::Reply reply, Instant now) {
     }
   }
   error_reply_ = std::move(reason);
+}
+
+// Ends the call with an error that says nothing about earlier attempts.
+void RetriedCall::reject_attempt(kv::Reply reply) {
+  if (!maybe_applied_) return finish(std::move(reply));
+  const std::string& error = std::get<kv::ErrorReply>(reply.value).text;
+  finish(fail(ErrorCode::kTimeout, directory_.current().text() + ": " + error));
 }
 
 // A script can return any error text, even after writing, so an error such as TRYAGAIN does not

@@ -9,6 +9,7 @@
 #include <cstdint>
 #include <map>
 #include <string>
+#include <utility>
 #include <variant>
 
 #include "base/result.hpp"
@@ -60,11 +61,14 @@ class RetriedCall {
 
   // Report the outcome of the last Attempt. `sent` is true if any bytes may have been sent.
   void on_reply(kv::Reply reply, Instant now);
+  // Requires: is_final_in_handshake() is true for the error.
+  void on_handshake_error(kv::Reply reply) { reject_attempt(std::move(reply)); }
   void on_connection_error(const std::string& reason, bool sent, Instant now);
 
  private:
   void handle_error(kv::Reply reply, Instant now);
   void handle_script_error(kv::Reply reply);
+  void reject_attempt(kv::Reply reply);
   void mark_outcome_unknown(const std::string& reason);
   void finish(Result<kv::Reply> result) { next_ = std::move(result); }
   void pause(Instant now);

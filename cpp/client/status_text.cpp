@@ -91,10 +91,7 @@ std::string status_text(const kv::Reply& status) {
   line("commit_index", text(raft, "commit_index"));
   line("applied_index", text(raft, "applied_index"));
   line("keys", text(state, "keys"));
-  const std::string index = text(state, "index");  // may lag the applied index in version 0.3.0
-  const bool is_earlier = !index.empty() && index != text(raft, "applied_index");
-  line("checksum",
-       text(state, "state").substr(0, kShortChecksumLength) + (is_earlier ? " at " + index : ""));
+  line("checksum", text(state, "state").substr(0, kShortChecksumLength));
   std::vector<Row> rows{{"member", "state", "log", "address"}};
   if (const auto* members = std::get_if<kv::Array>(&field(status, "members").value)) {
     for (const kv::Reply& member : members->items) rows.push_back(member_row(member, status));

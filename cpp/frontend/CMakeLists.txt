@@ -6,6 +6,7 @@ kv_layer(frontend
     acl/inherited_state.cpp
     acl/password_history.cpp
     admin/backup_commands.cpp
+    admin/changed_arguments.cpp
     admin/client_queries.cpp
     admin/config_commands.cpp
     admin/kv_commands.cpp

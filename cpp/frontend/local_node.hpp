@@ -23,7 +23,7 @@ class LocalNode : public NodeView {
   [[nodiscard]] const kv::StateMachine* state() const override {
     return node().replica() != nullptr ? &node().replica()->state() : nullptr;
   }
-  [[nodiscard]] const replica::ChangeRing* changes() const override { return node().changes(); }
+  [[nodiscard]] const node::ChangeRing* changes() const override { return node().changes(); }
   [[nodiscard]] replica::DurableIndices durable_indices() const override {
     const replica::Replica* const replica = node().replica();
     return replica == nullptr ? replica::DurableIndices{} : replica->durable_indices();

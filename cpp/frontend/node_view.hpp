@@ -13,6 +13,7 @@
 #include "frontend/process_usage.hpp"
 #include "kv/machine/state_machine.hpp"
 #include "kv/meter.hpp"
+#include "node/change_ring.hpp"
 #include "node/checkpoint/backups.hpp"
 #include "node/checkpoint/exports.hpp"
 #include "node/checkpoint/saves.hpp"
@@ -20,7 +21,6 @@
 #include "node/peers/upgrade.hpp"
 #include "node/phase.hpp"
 #include "raft/core.hpp"
-#include "replica/change_ring.hpp"
 #include "replica/genesis.hpp"
 #include "replica/replica.hpp"
 #include "settings/node_options.hpp"
@@ -132,7 +132,7 @@ class NodeView {
   [[nodiscard]] virtual WallMillis estimated_time() const = 0;  // Requires: state() is set.
   [[nodiscard]] virtual std::uint64_t next_time_us() = 0;       // Requires: state() is set.
   // Returns the recent changes to state(), or nullptr if a repair could not start.
-  [[nodiscard]] virtual const replica::ChangeRing* changes() const = 0;
+  [[nodiscard]] virtual const node::ChangeRing* changes() const = 0;
   // The monotonic and wall-clock time of the current event loop iteration.
   [[nodiscard]] virtual Instant now() const = 0;
   [[nodiscard]] virtual WallMillis wall() const = 0;

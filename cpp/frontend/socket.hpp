@@ -48,6 +48,9 @@ class Socket {
   // The time since the client could first send a command, or zero if that is unknown. Makes a
   // system call. Requires: no output has been sent.
   [[nodiscard]] virtual Duration age() const { return {}; }
+  // Lets the client's kernel send what follows the input. Returns the round-trip time, or zero if
+  // the connection never retransmits. Makes system calls.
+  [[nodiscard]] virtual Duration acknowledge_input() { return {}; }
   // Discards further input, sends the output and then calls Clients::on_closed().
   virtual void close_after_flush() = 0;
   // Returns true if some received input was discarded, or has not been consumed yet.

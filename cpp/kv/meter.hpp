@@ -2,7 +2,7 @@
 //
 // Limits are enforced only inside a Meter::Scope, that is, in reads and in dry runs (trial
 // executions of a write, see machine/dry_run.hpp). Neither changes the replicated state, so a
-// request can be abandoned at any point. Applying a log entry has no limits.
+// request can be cancelled at any point. Applying a log entry has no limits.
 //
 // Thread-safety: none; one owner.
 #pragma once

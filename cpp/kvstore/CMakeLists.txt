@@ -1,8 +1,9 @@
 kv_layer(kvstore
-  SOURCES cli_flags.cpp cli_options.cpp config_check.cpp environment.cpp
+  SOURCES cli_flags.cpp cli_options.cpp config_check.cpp config_file.cpp environment.cpp
           peer_list.cpp ready_report.cpp signals.cpp
   DEPENDS server
-  PRIVATE_DEPENDS fmt::fmt CLI11::CLI11 nlohmann_json::nlohmann_json kvcluster::version)
+  PRIVATE_DEPENDS fmt::fmt CLI11::CLI11 nlohmann_json::nlohmann_json kvcluster::dep_toml
+                  kvcluster::version)
 
 kv_binary(kvstore SOURCES kvstore_main.cpp DEPENDS kvcluster::kvstore)
 # Whole-program optimization reduces the CPU cost of a write by about 10%.

@@ -6,7 +6,9 @@
 #include <algorithm>
 #include <functional>
 
+#include "base/flag_checks.hpp"
 #include "base/integer.hpp"
+#include "kvstore/config_file.hpp"
 #include "settings/quantity.hpp"
 #include "settings/secret_file.hpp"
 #include "settings/setting_text.hpp"
@@ -26,7 +28,7 @@ constexpr const char* kFooter = R"(Examples:
   Run one node of a cluster that spans several machines:
     kvstore --id 1 --host 10.0.0.1 --port 9001 --peers 2@10.0.0.2:9001,3@10.0.0.3:9001 \
             --requirepass-file password.txt --peer-secret-file peer-secret.txt
-  A configuration file (TOML or INI) uses the flag names without the leading dashes:
+  A configuration file in TOML uses the flag names without the leading dashes:
     id = 1
     port = 9001
     peers = ["9002", "9003"]
@@ -126,6 +128,7 @@ class SettingFlags {
     // CLI11 hides the options of the empty group.
     option->description(help)->group(setting.details.is_for_tests ? "" : heading_);
     if (*setting.unit != '\0') option->type_name(setting.unit);
+    if (is_path(*option)) option->check(check_path);
   }
 
  private:
@@ -147,7 +150,11 @@ class SettingFlags {
   }
 
   CLI::Option* declare(const Setting& /*setting*/, const std::string& flag, bool& value) {
-    return app_.add_flag(flag, value);
+    // CLI11 alone also takes "2" and "1st" for true.
+    const std::vector<std::string> words{"true", "false", "yes", "no", "on", "off",    "1",
+                                         "0",    "y",     "n",   "t",  "f",  "enable", "disable"};
+    return app_.add_flag(flag, value)
+        ->check(CLI::IsMember(words, CLI::ignore_case).description(""));
   }
   template <std::unsigned_integral Number>
   CLI::Option* declare(const Setting& setting, const std::string& flag, Number& value) {
@@ -160,7 +167,10 @@ class SettingFlags {
             value = static_cast<Number>(value_or_throw(parse_size_flag(setting, text)));
           });
     }
-    return app_.add_option(flag, value)->check(range<Number>(setting))->capture_default_str();
+    return app_.add_option(flag, value)
+        ->check(check_decimal)
+        ->check(range<Number>(setting))
+        ->capture_default_str();
   }
   CLI::Option* declare(const Setting& setting, const std::string& flag, std::int64_t& value) {
     return add_with_callback<std::string>(
@@ -173,7 +183,7 @@ class SettingFlags {
   }
   CLI::Option* declare(const Setting& /*setting*/, const std::string& flag,
                        std::optional<std::uint16_t>& value) {
-    return app_.add_option(flag, value);
+    return app_.add_option(flag, value)->check(check_decimal);
   }
   CLI::Option* declare(const Setting& setting, const std::string& flag, std::string& value) {
     if (setting.details.is_secret) {
@@ -210,12 +220,13 @@ class SettingFlags {
   CLI::Option* declare(const Setting& setting, const std::string& flag, NodeId& value) {
     return add_with_callback<std::uint64_t>(flag, "",
                                             [&value](std::uint64_t id) { value = NodeId(id); })
+        ->check(check_decimal)
         ->check(range<std::uint64_t>(setting));
   }
   // Peers are parsed later, because their IDs may depend on this node's port.
   CLI::Option* declare(const Setting& /*setting*/, const std::string& flag,
                        std::vector<settings::PeerAddress>& /*value*/) {
-    return app_.add_option(flag, peers_)->delimiter(',');
+    return app_.add_option(flag, peers_);
   }
 
   CLI::App& app_;
@@ -228,9 +239,8 @@ class SettingFlags {
 void declare_flags(CLI::App& app, std::vector<std::string>& peers, CliOptions& options) {
   app.footer(kFooter);
   app.set_version_flag("--version", "kvstore " KVCLUSTER_VERSION);
-  app.set_config(
-         "--config", "",
-         "Read settings from a TOML or INI file. Flags and environment variables take precedence")
+  app.set_config("--config", "",
+                 "Read settings from a TOML file. Flags and environment variables take precedence")
       ->type_name("FILE");
   app.add_flag("--check", options.check_only,
                "Validate the settings, secrets and certificates, print the settings that differ "
@@ -249,10 +259,13 @@ void declare_flags(CLI::App& app, std::vector<std::string>& peers, CliOptions& o
   app.get_option("--requirepass-file")->each([&options](const std::string& path) {
     options.node.password_file = path;
   });
-  app.get_option("--follower-mode")->transform([&options](const std::string& mode) {
+  app.get_option("--follower-mode")->transform([](const std::string& mode) {
     if (mode != "redirect") return mode;
-    options.uses_redirect_alias = true;
-    return std::string("proxy");
+    throw CLI::ValidationError("redirect was removed. Use --cluster-enabled instead");
+  });
+  app.get_option("--dump-interval-ms")->transform([&options](const std::string& interval) {
+    options.never_dumps = interval == "never";
+    return options.never_dumps ? "0" : interval;
   });
   app.add_option("--ready-message", options.ready_message,
                  "Print this line on standard output when the node first serves clients")

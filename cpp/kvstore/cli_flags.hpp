@@ -9,7 +9,7 @@
 
 namespace kvcluster::kvstore {
 
-// Declares every flag with its help text, default and bounds. Parsing fills in `options`. The items
+// Declares every flag with its help text, default and bounds. Parsing fills in `options`. The lists
 // of --peers are stored unparsed in `peers` (see peer_list.hpp).
 // Requires: `peers` and `options` outlive `app`.
 void declare_flags(CLI::App& app, std::vector<std::string>& peers, CliOptions& options);

@@ -1,6 +1,7 @@
 #include "kvstore/cli_options.hpp"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <CLI/CLI.hpp>
 #include <algorithm>
@@ -11,9 +12,11 @@
 
 #include "base/help_formatter.hpp"
 #include "kvstore/cli_flags.hpp"
+#include "kvstore/config_file.hpp"
 #include "kvstore/environment.hpp"
 #include "kvstore/peer_list.hpp"
 #include "net/ip_address.hpp"
+#include "settings/setting_text.hpp"
 
 namespace kvcluster::kvstore {
 namespace {
@@ -21,39 +24,6 @@ namespace {
 constexpr const char* kDescription =
     "kvstore runs one node of kvcluster, a replicated, durable, linearizable key-value store that "
     "uses the Redis protocol.";
-
-// Rejects unknown and repeated settings, and resolves relative paths against the file's directory.
-class ConfigFile final : public CLI::ConfigTOML {
- public:
-  explicit ConfigFile(const CLI::App& app) : app_(app) {}
-
-  std::vector<CLI::ConfigItem> from_config(std::istream& input) const override {
-    const std::filesystem::path file = app_.get_config_ptr()->as<std::string>();
-    std::vector<CLI::ConfigItem> entries = CLI::ConfigTOML::from_config(input);
-    for (CLI::ConfigItem& item : entries) {
-      if (!item.parents.empty()) {
-        throw CLI::ConfigError(
-            fmt::format("{}: unknown section '{}'", file.native(), item.parents.front()));
-      }
-      const CLI::Option* const option = app_.get_option_no_throw("--" + item.name);
-      if (option == nullptr) {
-        throw CLI::ConfigError(fmt::format("{}: unknown setting '{}'", file.native(), item.name));
-      }
-      if (std::ranges::count(entries, item.name, &CLI::ConfigItem::name) > 1) {
-        throw CLI::ConfigError(
-            fmt::format("{}: '{}' is set more than once", file.native(), item.name));
-      }
-      if (option->get_type_name() != "FILE" && option->get_type_name() != "DIR") continue;
-      for (std::string& path : item.inputs) {
-        if (!path.empty()) path = file.parent_path() / path;
-      }
-    }
-    return entries;
-  }
-
- private:
-  const CLI::App& app_;
-};
 
 auto invalid_usage(std::string message) {
   return fail(ErrorCode::kInvalidArgument, std::move(message));
@@ -94,7 +64,7 @@ Status check_empty_arguments(std::span<const std::string> arguments) {
     const std::string& word = arguments[i];
     if (!word.starts_with("--")) continue;
     const std::string flag = word.substr(0, word.find('='));
-    if (flag == "--log-file" || flag == "--notify-keyspace-events") continue;  // as in Redis
+    if (may_be_empty(flag)) continue;
     const bool is_next_empty = i + 1 < arguments.size() && arguments[i + 1].empty();
     if (word == flag + "=" || (word == flag && is_next_empty)) {
       return invalid_usage(flag + " is empty. Give a value, or omit the flag");
@@ -135,7 +105,9 @@ Status finalize_options(const std::vector<std::string>& peers, const std::filesy
   const auto id = node.id == kNoNode ? std::nullopt : std::optional(node.id);
   const std::uint16_t own_port =
       node.advertised_peer_port(node.peer_port.value_or(node.main_port().value_or(0)));
-  auto members = parse_peers(peers, id, own_port);
+  const auto items = settings::split_list(fmt::format("{}", fmt::join(peers, ",")));
+  if (items.empty() && !peers.empty()) return invalid_usage("--peers lists no node");
+  auto members = parse_peers(items, id, own_port);
   if (!members) return std::unexpected(std::move(members).error());
   node.id = members->self;
   node.peers = std::move(members->peers);
@@ -154,9 +126,11 @@ Status finalize_options(const std::vector<std::string>& peers, const std::filesy
 }
 
 CliExit usage_error(std::string_view message, const Environment& environment) {
-  // A CLI11 message or a file name may contain newlines.
-  std::string line = fmt::format("kvstore: {}", message);
-  std::ranges::replace(line, '\n', ' ');
+  std::string line = "kvstore: ";
+  for (const char each : message) {  // A value may contain a line break.
+    line += static_cast<unsigned char>(each) < ' ' ? fmt::format("\\x{:02x}", int{each})
+                                                   : std::string(1, each);
+  }
   for (const EnvironmentFlag& item : environment.flags) {
     if (message.contains(item.flag))
       line += fmt::format("; {} is set by {}", item.flag, item.variable);
@@ -172,7 +146,7 @@ std::expected<CliOptions, CliExit> parse_command_line(std::span<const std::strin
   std::vector<std::string> peers;
   CLI::App app(kDescription, "kvstore");
   app.formatter(std::make_shared<HelpFormatter>());
-  app.config_formatter(std::make_shared<ConfigFile>(app));
+  app.config_formatter(make_config_reader(app));
   declare_flags(app, peers, options);
   const Environment environment = read_environment(app, variables, arguments);
   options.unknown_variables = environment.unknown_variables;
@@ -192,7 +166,7 @@ std::expected<CliOptions, CliExit> parse_command_line(std::span<const std::strin
   } catch (const CLI::ParseError& error) {
     return std::unexpected(usage_error(error.what(), environment));
   }
-  if (options.uses_redirect_alias) options.node.cluster_enabled = true;
+  if (options.never_dumps) options.node.dump_at_stop = false;
   const std::vector<std::string>& configs = app.get_config_ptr()->results();
   const std::string config = configs.empty() ? "" : configs.back();
   if (const Status status = finalize_options(peers, config, options.node); !status) {

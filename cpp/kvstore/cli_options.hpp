@@ -25,7 +25,7 @@ struct CliOptions {
   std::string ports_file;     // receives ready_json() once the node is listening; empty if unset
   std::string ready_message;  // printed once the node serves; empty if unset
   bool check_only = false;
-  bool uses_redirect_alias = false;            // the deprecated --follower-mode redirect was given
+  bool never_dumps = false;                    // --dump-interval-ms never was given
   std::vector<std::string> unknown_variables;  // KVSTORE_* variables that name no setting
 };
 

@@ -147,12 +147,6 @@ int main(int argc, char** argv) {
   const std::vector<std::string> arguments(argv + 1, argv + argc);
   const auto options = kvstore::parse_command_line(arguments, environment_variables());
   if (!options) return report_exit(options.error().code, options.error().text);
-  if (options->uses_redirect_alias) {
-    std::fputs(
-        "kvstore: warning: --follower-mode redirect is deprecated, and followers now forward "
-        "commands. Use --cluster-enabled instead\n",
-        stderr);
-  }
   for (const std::string& name : options->unknown_variables) {
     std::fprintf(stderr,
                  "kvstore: warning: ignoring %s, which is not a setting (see kvstore --help)\n",

@@ -48,7 +48,7 @@ struct ImportReport {
 };
 
 // Receives a batch (command_batcher.hpp), and the number of keys that are complete after it. May
-// throw to abandon the conversion.
+// throw to cancel the conversion.
 using BatchSink = std::function<void(BytesView commands, std::uint64_t keys)>;
 
 // Errors: those of kv::rdb::read_file(). `sink` may have received batches before an error.

@@ -10,6 +10,7 @@
 #include <cstring>
 #include <ctime>
 #include <fstream>
+#include <optional>
 #include <utility>
 
 #include "base/check.hpp"
@@ -18,6 +19,8 @@ namespace kvcluster::net {
 namespace {
 
 using std::chrono::sys_seconds;
+
+constexpr const char* kPemAdvice = "The file must be PEM text in UTF-8, with LF or CRLF line ends";
 
 auto invalid_file(const std::string& path, BytesView reason) {
   return fail(ErrorCode::kInvalidArgument, fmt::format("{}: {}", path, reason));
@@ -51,8 +54,9 @@ Status load_key_pair(SSL_CTX* context, const CertificateFiles& files) {
   KV_TRY(check_readable(files.key));
   ERR_clear_error();
   if (SSL_CTX_use_certificate_chain_file(context, files.certificate.c_str()) != 1) {
-    return invalid_file(files.certificate, fmt::format("no usable PEM certificate found ({})",
-                                                       openssl_reason(ERR_peek_last_error())));
+    return invalid_file(files.certificate,
+                        fmt::format("no usable PEM certificate found ({}). {}",
+                                    openssl_reason(ERR_peek_last_error()), kPemAdvice));
   }
   bool has_passphrase = false;
   SSL_CTX_set_default_passwd_cb(context, &reject_passphrase);
@@ -61,24 +65,25 @@ Status load_key_pair(SSL_CTX* context, const CertificateFiles& files) {
       SSL_CTX_use_PrivateKey_file(context, files.key.c_str(), SSL_FILETYPE_PEM) == 1;
   SSL_CTX_set_default_passwd_cb_userdata(context, nullptr);
   SSL_CTX_set_default_passwd_cb(context, nullptr);
-  if (loaded) return check_key_permissions(files.key);
+  // OpenSSL keeps one pair for each type of key, so it loads an EC key beside an RSA certificate.
+  if (loaded && SSL_CTX_check_private_key(context) == 1) return check_key_permissions(files.key);
   if (has_passphrase) {
     return invalid_file(files.key,
                         "keys with a passphrase are not supported; decrypt the key with openssl "
                         "pkey and make it readable only by its owner");
   }
   const int reason = ERR_GET_REASON(ERR_peek_last_error());
-  if (reason == X509_R_KEY_VALUES_MISMATCH || reason == X509_R_KEY_TYPE_MISMATCH) {
+  if (loaded || reason == X509_R_KEY_VALUES_MISMATCH || reason == X509_R_KEY_TYPE_MISMATCH) {
     return invalid_file(
         files.key, fmt::format("the key does not match the certificate in {}", files.certificate));
   }
-  return invalid_file(files.key, "no PEM private key found");
+  return invalid_file(files.key, fmt::format("no PEM private key found. {}", kPemAdvice));
 }
 
 Status load_ca(SSL_CTX* context, const std::string& ca) {
   KV_TRY(check_readable(ca));
   if (SSL_CTX_load_verify_file(context, ca.c_str()) == 1) return {};
-  return invalid_file(ca, "no PEM CA certificate found");
+  return invalid_file(ca, fmt::format("no PEM CA certificate found. {}", kPemAdvice));
 }
 
 SSL_CTX* make_context(const SSL_METHOD* method) {
@@ -89,9 +94,27 @@ SSL_CTX* make_context(const SSL_METHOD* method) {
   return context;
 }
 
-sys_seconds to_sys_seconds(const ASN1_TIME* time) {
+// OpenSSL also loads keys with which no handshake succeeds, such as those for DSA or secp256k1.
+bool answers_hello(SSL_CTX* context) {
+  using Connection = std::unique_ptr<SSL, decltype(&SSL_free)>;
+  const std::unique_ptr<SSL_CTX, decltype(&SSL_CTX_free)> client_context(
+      make_context(TLS_client_method()), &SSL_CTX_free);
+  const Connection client(SSL_new(client_context.get()), &SSL_free);
+  const Connection server(SSL_new(context), &SSL_free);
+  BIO* client_end = nullptr;
+  BIO* server_end = nullptr;
+  KV_CHECK(client && server && BIO_new_bio_pair(&client_end, 0, &server_end, 0) == 1,
+           "cannot allocate the SSL or BIO object");
+  SSL_set_bio(client.get(), client_end, client_end);
+  SSL_set_bio(server.get(), server_end, server_end);
+  SSL_connect(client.get());
+  ERR_clear_error();
+  return SSL_get_error(server.get(), SSL_accept(server.get())) != SSL_ERROR_SSL;
+}
+
+std::optional<sys_seconds> to_sys_seconds(const ASN1_TIME* time) {
   std::tm parts{};
-  KV_CHECK(ASN1_TIME_to_tm(time, &parts) == 1, "cannot parse the certificate's validity period");
+  if (ASN1_TIME_to_tm(time, &parts) != 1) return std::nullopt;
   return sys_seconds(std::chrono::seconds(::timegm(&parts)));
 }
 
@@ -164,9 +187,19 @@ Result<std::shared_ptr<const ServerTls>> ServerTls::load(const CertificateFiles&
   SSL_CTX* const context = make_context(TLS_server_method());
   std::shared_ptr<ServerTls> tls(new ServerTls(context));
   KV_TRY(load_key_pair(context, files));
+  if (!answers_hello(context)) {
+    return invalid_file(files.certificate,
+                        fmt::format("TLS cannot use this certificate ({}). Issue one for an RSA "
+                                    "key, or for an EC key on the curve P-256",
+                                    openssl_reason(ERR_peek_last_error())));
+  }
   const X509* const certificate = SSL_CTX_get0_certificate(context);
-  tls->not_before_ = to_sys_seconds(X509_get0_notBefore(certificate));
-  tls->not_after_ = to_sys_seconds(X509_get0_notAfter(certificate));
+  const auto not_before = to_sys_seconds(X509_get0_notBefore(certificate));
+  const auto not_after = to_sys_seconds(X509_get0_notAfter(certificate));
+  if (!not_before || !not_after)
+    return invalid_file(files.certificate, "the certificate has an invalid date. Issue a new one");
+  tls->not_before_ = *not_before;
+  tls->not_after_ = *not_after;
   if (files.ca.empty()) return tls;
   KV_TRY(load_ca(context, files.ca));
   SSL_CTX_set_client_CA_list(context, SSL_load_client_CA_file(files.ca.c_str()));

@@ -207,6 +207,10 @@ bool ClientConnection::has_hung_up() const {
          net::has_hung_up(stream_.socket());
 }
 
+Duration ClientConnection::acknowledge_now() const {
+  return net::acknowledge_now(stream_.socket());
+}
+
 Duration ClientConnection::time_since_sending() const {
   return net::time_since_sending(stream_.socket());
 }

@@ -92,6 +92,8 @@ class ClientConnection final : public Flushable,
   [[nodiscard]] bool has_hung_up() const;
   // See net::time_since_sending().
   [[nodiscard]] Duration time_since_sending() const;
+  // See net::acknowledge_now().
+  [[nodiscard]] Duration acknowledge_now() const;
 
   // Returns the memory usage that is charged to ClientOptions::memory_total. Shared output counts
   // in full here, but only once in the total.

@@ -5,6 +5,8 @@
 #include <asio/ip/network_v6.hpp>
 #include <system_error>
 
+#include "base/endpoint.hpp"
+
 namespace kvcluster::net {
 
 std::vector<ListenHost> parse_listen_hosts(std::string_view list) {
@@ -22,6 +24,14 @@ std::vector<ListenHost> parse_listen_hosts(std::string_view list) {
     hosts.push_back({std::string(name), is_optional, /*is_dual_stack=*/name == list});
   }
   return hosts;
+}
+
+bool is_valid_host(const std::string& host) {
+  std::error_code error;
+  const bool is_numeric =
+      host.contains('.') && host.find_first_not_of("0123456789.") == std::string::npos;
+  if (is_numeric || host.contains(':')) asio::ip::make_address(host, error);
+  return is_host_text(host) && !error;
 }
 
 bool is_wildcard(const std::string& host) {

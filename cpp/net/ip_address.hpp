@@ -18,6 +18,10 @@ struct ListenHost {
 // Unlike in Redis, "::" alone means both families.
 [[nodiscard]] std::vector<ListenHost> parse_listen_hosts(std::string_view list);
 
+// Returns true for a name or an IP address. Rejects "db:9001", and also "010.0.0.1", which the
+// resolver would read as 8.0.0.1.
+[[nodiscard]] bool is_valid_host(const std::string& host);
+
 // Returns true for "0.0.0.0" and "::", which can be listened on but not dialed.
 [[nodiscard]] bool is_wildcard(const std::string& host);
 

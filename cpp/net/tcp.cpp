@@ -139,7 +139,15 @@ std::size_t unacknowledged_bytes(const tcp::socket& socket) {
 Duration time_since_sending(const tcp::socket& socket) {
   constexpr std::uint32_t kMaxTickMs = 10;  // the resolution of the kernel's value
   const ::tcp_info info = info_of(socket);
-  return std::chrono::milliseconds(std::max(info.tcpi_last_data_sent, kMaxTickMs) - kMaxTickMs);
+  // Only the SYN-ACK can have been retransmitted, after 1, 3, 7 seconds and so on.
+  const std::uint32_t handshake_ms = 1000 * ((1U << std::min(info.tcpi_total_retrans, 6U)) - 1);
+  return std::chrono::milliseconds(handshake_ms + std::max(info.tcpi_last_data_sent, kMaxTickMs) -
+                                   kMaxTickMs);
+}
+
+Duration acknowledge_now(const tcp::socket& socket) {
+  set_int_option(socket, IPPROTO_TCP, TCP_QUICKACK, 1);
+  return std::chrono::microseconds(info_of(socket).tcpi_rtt);
 }
 
 // The kernel sends probes instead if it could not send the data at all, as without a route.

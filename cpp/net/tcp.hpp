@@ -31,9 +31,12 @@ void set_close_on_exec(int descriptor);
 // Errors: kInvalidArgument if the host is unknown, kBusy if the lookup failed temporarily.
 [[nodiscard]] Result<std::vector<asio::ip::tcp::endpoint>> resolve(const Endpoint& endpoint);
 
-// Returns a lower bound on the time since this end last sent data, or else since the connection was
-// established. Returns zero for a Unix socket.
+// Returns a lower bound on the time since this end last sent data, or else since it first answered
+// the connection request. Returns zero for a Unix socket.
 [[nodiscard]] Duration time_since_sending(const asio::ip::tcp::socket& socket);
+// Acknowledges the received data without the usual delay. Returns the round-trip time, or zero for
+// a Unix socket.
+[[nodiscard]] Duration acknowledge_now(const asio::ip::tcp::socket& socket);
 // Returns the number of written bytes that the remote end has not acknowledged.
 [[nodiscard]] std::size_t unacknowledged_bytes(const asio::ip::tcp::socket& socket);
 struct Retransmissions {

@@ -5,15 +5,15 @@
 
 #include "kv/state/events/change.hpp"
 #include "node/applied_events.hpp"
+#include "node/change_ring.hpp"
 #include "node/ports.hpp"
 #include "node/stream_entry_log.hpp"
-#include "replica/change_ring.hpp"
 
 namespace kvcluster::node {
 
 class ChangeFeed final : public kv::ChangeObserver {
  public:
-  ChangeFeed(replica::ChangeRing& ring, EventLog& log)
+  ChangeFeed(ChangeRing& ring, EventLog& log)
       : ring_(ring), delivered_(ring.last()), stream_log_(log) {}
 
   // Delivers the changes applied since the last call. Call it after replying to the writes that
@@ -55,7 +55,7 @@ class ChangeFeed final : public kv::ChangeObserver {
   }
 
  private:
-  replica::ChangeRing& ring_;
+  ChangeRing& ring_;
   Index delivered_;
   bool collects_keys_ = false;
   AppliedEvents events_;

@@ -118,6 +118,7 @@ void Node::update_quota() {
 
 // CONFIG SET outlasts a restart, unlike in Redis, so an operator may change a flag without effect.
 void Node::log_overridden_settings() {
+  if (ports_.clients.is_quota_changing()) return;
   const std::pair<BytesView, std::string> own_settings[] = {
       {kv::kMaxDataSetting, std::to_string(options_.replica.max_data_bytes)},
       {kv::kEvictionPolicySetting, options_.replica.eviction.policy},

@@ -60,6 +60,8 @@ class Node {
   // Begins a graceful shutdown. Idempotent.
   void stop();
   void stop_now() { stopped_ = true; }
+  // Stops at once, and writes no dump.
+  void fail(Error error);
 
   // --- State.
 
@@ -79,14 +81,13 @@ class Node {
   [[nodiscard]] storage::Store* store() const { return store_.get(); }
   [[nodiscard]] const LogWriter* log() const { return log_ ? &*log_ : nullptr; }
   // Recent key changes, for watchers. Null while store() is null.
-  [[nodiscard]] const replica::ChangeRing* changes() const { return store_ ? &changes_ : nullptr; }
+  [[nodiscard]] const ChangeRing* changes() const { return store_ ? &changes_ : nullptr; }
   [[nodiscard]] const Quota& quota() const { return quota_; }
   // Long-running work on the event loop must report its progress to this object.
   [[nodiscard]] kv::ProgressReporter& progress() { return stall_reporter_; }
 
  private:
   [[nodiscard]] Instant now() const { return ports_.machine.now(); }
-  void fail(Error error);
 
   [[nodiscard]] Status try_open();
   [[nodiscard]] bool is_clean_start() const;
@@ -120,7 +121,7 @@ class Node {
   Options options_;
   Ports ports_;
   StallReporter stall_reporter_;
-  replica::ChangeRing changes_;
+  ChangeRing changes_;
   Quota quota_;
   Repair repair_;
   std::optional<Shutdown> shutdown_;

@@ -81,7 +81,9 @@ class Clients {
   // Returns the requests received since the last event loop iteration.
   [[nodiscard]] virtual replica::RequestBatch& batch() = 0;
   virtual void complete(replica::Completion&& completion) = 0;
-  // See replica::Options for these four.
+  // See replica::Options for these six.
+  [[nodiscard]] virtual std::optional<kv::QuotaSettings> quota_of(NodeId member) const = 0;
+  [[nodiscard]] virtual bool is_quota_changing() const = 0;
   [[nodiscard]] virtual bool wants_reply(std::uint64_t request, bool is_optional) const = 0;
   [[nodiscard]] virtual bool has_unread_replies(std::uint64_t connection) const = 0;
   [[nodiscard]] virtual replica::ClientWait client_wait(std::uint64_t connection) const = 0;

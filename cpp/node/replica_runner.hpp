@@ -22,7 +22,7 @@ class ReplicaRunner {
     const Ports& ports;
     storage::Store& store;
     LogWriter& log;
-    replica::ChangeRing& changes;
+    ChangeRing& changes;
     const Quota& quota;
     kv::ProgressReporter& progress;
   };

@@ -125,9 +125,15 @@ void Core::Impl::on(PeerConnected event) {
     if (mutated(Mutant::kTrustShortLog)) lost_entries = false;
     if (lost_entries) trace(Trace::Kind::kEntriesLost, event.peer, peer->match_index.value());
     if (lost_entries || event.log_lost) peer->reset(log.last_index().next());
-    // Messages in flight on the old connection may be lost, so probe again. If nothing has matched
-    // yet, keep the current next_index.
-    peer->become_probe(peer->match_index > Index(0) ? peer->match_index.next() : peer->next_index);
+    // Messages in flight on the old connection may be lost, so repeat the chunk or probe again. A
+    // peer that has discarded its part of the snapshot asks for offset 0.
+    if (peer->state == Progress::State::kSnapshot && !restarted) {
+      peer->snapshot_failures = 0;
+      if (peer->snapshot.chunk) send_chunk(*peer);
+    } else {  // If nothing has matched yet, keep the current next_index.
+      const Index match = peer->match_index;
+      peer->become_probe(match > Index(0) ? match.next() : peer->next_index);
+    }
     peer->active = true;
   }
   maybe_campaign_early();

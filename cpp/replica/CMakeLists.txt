@@ -1,14 +1,12 @@
 kv_layer(replica
   SOURCES
-    absence/abandoned_pops.cpp
+    absence/redeliveries.cpp
     absence/member_absences.cpp
     absence/own_absence.cpp
     apply/applier.cpp
     apply/apply_entry.cpp
     apply/divergence_check.cpp
     apply/log_frames.cpp
-    bootstrap.cpp
-    change_ring.cpp
     clock/cluster_clock.cpp
     clock/purge_schedule.cpp
     clock/timekeeper.cpp
@@ -18,16 +16,18 @@ kv_layer(replica
     impl/health.cpp
     impl/receive.cpp
     impl/replica.cpp
+    ordering/sequencer.cpp
     reads/read_index.cpp
-    reads/sequencer.cpp
     request_batch.cpp
     routing/abandoned_writes.cpp
     routing/forward_outcomes.cpp
-    routing/forwarder.cpp
     routing/retries.cpp
     routing/router.cpp
+    routing/sent_writes.cpp
     routing/unrouted_writes.cpp
+    routing/waiting_writes.cpp
     service_state.cpp
+    writes/agreed_quota.cpp
     writes/data_quota.cpp
     writes/dry_run_queue.cpp
     writes/evictor.cpp

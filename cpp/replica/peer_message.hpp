@@ -49,25 +49,25 @@ inline constexpr std::size_t kMaxRequestBytes = kv::kMaxRequestLimit + (64U << 1
 // congest the link. The follower computes a larger result itself when it applies the entry.
 inline constexpr std::size_t kMaxForwardedReplyBytes = 4U << 10U;
 
-// A client's write, forwarded to the leader.
+// A write that is forwarded to the leader. A fence has this type, and a client's write one of the
+// next two.
 struct Forward {
   std::uint64_t id = 0;  // unique per sender, even across restarts
-  Slice request;         // from kv::encode_request(); empty for Forwarder::fence()
+  Slice request;         // from kv::encode_request(); empty for SentWrites::fence()
   // The leader's term as known to the sender. A reelected leader rejects requests for its earlier
   // term, because they would overtake requests that it rejected in between.
   Term term{};
   friend bool operator==(const Forward&, const Forward&) = default;
 };
 
-// Replaces Forward for a client's write from feature level 2. The leader may reorder the writes of
-// different connections (writes/dry_run_queue.hpp).
+// The leader may reorder the writes of different connections (writes/dry_run_queue.hpp).
 struct ConnectionForward : Forward {
   std::uint64_t connection = 0;
   friend bool operator==(const ConnectionForward&, const ConnectionForward&) = default;
 };
 
-// Replaces ConnectionForward from feature level 5 if the sender applies the write before it replies
-// (writes/held_replies.hpp). The leader then announces the commit without delay.
+// The sender applies the write before it replies (routing/held_replies.hpp), so the leader
+// announces the commit without delay.
 struct AwaitedForward : ConnectionForward {};
 
 // These values are part of the wire format. Never change or reuse them.
@@ -87,8 +87,7 @@ struct ForwardReply {
 };
 
 // The time that the leader has spent so far on executing a forwarded write. It is sent after the
-// dry run, because the follower may answer from its own log, and before the reply. From feature
-// level 3.
+// dry run, because the follower may answer from its own log, and before the reply.
 struct ExecutionReport {
   std::uint64_t id = 0;
   Duration time{};
@@ -101,13 +100,13 @@ struct ReadIndexRequest {
   friend bool operator==(const ReadIndexRequest&, const ReadIndexRequest&) = default;
 };
 
-// The keys that a follower's clients have read (usage_reporter.hpp). Sent from feature level 2.
+// The keys that a follower's clients have read (usage_reporter.hpp).
 struct UsageReport {
   Slice hashes;
   friend bool operator==(const UsageReport&, const UsageReport&) = default;
 };
 
-// The last cluster time that TIME has returned on the leader. Sent from feature level 3.
+// The last cluster time that TIME has returned on the leader.
 struct TimeUsed {
   std::uint64_t time_us = 0;
   friend bool operator==(const TimeUsed&, const TimeUsed&) = default;
@@ -128,8 +127,6 @@ struct ReadIndexReply {
   WallMillis time = 0;  // the leader's cluster time after the request arrived
   friend bool operator==(const ReadIndexReply&, const ReadIndexReply&) = default;
 };
-// The form at the first feature level, in which `time` is not sent.
-struct UntimedReadIndexReply : ReadIndexReply {};
 
 // The sender's history checksum and state checksum at an applied index. The leader sends its report
 // first, and each follower replies with a report for the same index.
@@ -184,7 +181,7 @@ struct Busy {
   friend bool operator==(const Busy&, const Busy&) = default;
 };
 
-// The leader sends this with its heartbeats, from feature level 4. See absence/member_absences.hpp.
+// The leader sends this with its heartbeats. See absence/member_absences.hpp.
 struct ContactReport {
   static constexpr std::uint64_t kNewTerm = 1;  // higher sequence numbers follow an outage
   Term term{};
@@ -230,8 +227,8 @@ struct PresenceReply {
 using PeerMessage =
     std::variant<raft::Message, Forward, ForwardReply, ReadIndexRequest, ReadIndexReply,
                  ChecksumReport, ChecksumVerdict, GenesisOffer, ClockReport, JoinRequest, Busy,
-                 PresenceRequest, PresenceReply, UntimedReadIndexReply, ConnectionForward,
-                 UsageReport, TimeUsed, ExecutionReport, ContactReport, ContactAck, AwaitedForward>;
+                 PresenceRequest, PresenceReply, ConnectionForward, UsageReport, TimeUsed,
+                 ExecutionReport, ContactReport, ContactAck, AwaitedForward>;
 
 // Returns nullptr unless the message is a forwarded write of any type.
 [[nodiscard]] inline const Forward* as_forward(const PeerMessage& message) {

@@ -6,9 +6,7 @@
 //   2. Calls end_iteration(), and starts the disk writes and network sends that it returns.
 //   3. Calls apply() to apply committed entries.
 //
-// A write passes through these components. Sequencer orders it among the reads of its connection,
-// Router sends it to the leader, Proposer turns it into a log entry, the Raft core replicates the
-// entry, Applier applies it, and Responder puts the reply in the Outbox.
+// routing/queued_write.hpp lists the states of a write, and the component that owns each.
 //
 // A replica uses no clock, I/O or threads, so the simulator runs the same code as the server. The
 // `now` arguments must never decrease.
@@ -17,7 +15,6 @@
 #pragma once
 
 #include <cstdint>
-#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -28,184 +25,17 @@
 #include "base/result.hpp"
 #include "base/time.hpp"
 #include "kv/machine/state_machine.hpp"
-#include "kv/state/eviction_policy.hpp"
-#include "kv/subscriber_view.hpp"
 #include "raft/core.hpp"
 #include "replica/cold_wait.hpp"
 #include "replica/disk_space.hpp"
+#include "replica/options.hpp"
+#include "replica/output.hpp"
 #include "replica/peer_message.hpp"
+#include "replica/request_batch.hpp"
 #include "replica/service_state.hpp"
+#include "replica/status.hpp"
 
 namespace kvcluster::replica {
-
-// Lets the simulator check that applying an entry gives the same result as the leader's trial
-// execution of it (kv::DryRun). Must not call back into the replica.
-class EntryObserver {
- public:
-  virtual void on_evaluated(raft::EntryId entry, const kv::DryRun& dry_run,
-                            const kv::Reply& reply) = 0;
-  // `reply` is null if no client waits for it on this node.
-  virtual void on_applied(raft::EntryId entry, const kv::Reply* reply) = 0;
-
- protected:
-  ~EntryObserver() = default;
-};
-
-// How long the client of a connection waits for a leader.
-enum class ClientWait : std::uint8_t {
-  kHungUp,    // like kElection, but an outage or a failed request drops the rest of its pipeline
-  kElection,  // Options::election_wait, for a client that can move to another node
-  kOutage,    // Options::leader_wait, for a client that expects no command to fail
-};
-
-struct Options {
-  raft::Config raft;
-  raft::LogCacheOptions log_cache;
-  kv::Limits limits;
-  std::uint64_t max_data_bytes = 0;  // the quota until CONFIG SET stores one; 0 means none
-  kv::EvictionSettings eviction;     // also overridden by CONFIG SET
-  std::size_t script_cache_bytes = 64U << 20U;
-  const kv::SubscriberView* subscribers = nullptr;  // for scripts; must outlive the replica
-  // Returns true if a leader must hold new writes back until a checkpoint has finished.
-  // Logged entries are still applied, so reads continue.
-  std::function<bool()> writes_must_wait = [] { return false; };
-  // Called before each entry is applied. Returns true to pause applying, because the changes that
-  // are not in a checkpoint have used up their memory budget.
-  std::function<bool()> apply_must_wait = [] { return false; };
-  // Returns how often this thread has waited for a page of the checkpoint since the last call.
-  std::function<std::uint64_t()> take_page_faults = [] { return std::uint64_t{0}; };
-  // If true, a follower serves reads and forwards writes (--follower-mode proxy). Otherwise both
-  // complete with kNotLeader, except for kv::encode_applied_index().
-  bool forward_to_leader = true;
-  // How long every command waits for a leader. Requires: election_wait <= leader_wait.
-  Duration election_wait = std::chrono::milliseconds(600);
-  // After this time without a leader, all commands complete with kNoLeader at once.
-  Duration leader_wait = std::chrono::seconds(10);
-  // How long an appended write waits for its commit before it completes with kUncertain.
-  Duration request_timeout = std::chrono::milliseconds(5000);
-  std::size_t max_pending_requests = 200'000;  // further requests fail with TRYAGAIN
-  // Maximum total size of the writes appended in one iteration. Further writes wait in order for
-  // later iterations. A single write that exceeds the limit is appended in an iteration of its own.
-  std::size_t max_iteration_bytes = 32U << 20U;
-  // Returns true if the reads of a connection must wait until its client has read earlier replies.
-  std::function<bool(std::uint64_t connection)> has_unread_replies = [](auto) { return false; };
-  // May make a system call, to find out whether the connection is closed or half-closed.
-  std::function<ClientWait(std::uint64_t connection)> client_wait = [](auto) {
-    return ClientWait::kElection;
-  };
-  // Returns false if nobody needs the reply to a local request. A read is then skipped, and the
-  // reply to a write may be incomplete. The saved reply of a session is optional, because an error
-  // can replace it.
-  std::function<bool(std::uint64_t id, bool is_optional)> wants_reply = [](auto, auto) {
-    return true;
-  };
-  // Returns true if clients of this node cache values. A follower then tries to apply a write
-  // before it replies, because it learns only from the log which values to invalidate.
-  std::function<bool()> has_tracking_clients = [] { return false; };
-  // Used only for Completion::execution_time, so it affects no decision.
-  std::function<Instant()> clock = [] { return Instant{}; };
-  // Soft limit on the replies in one Output. Further reads and entries wait for the next Output.
-  std::size_t max_reply_bytes = 64U << 20U;
-  // Number of entries to apply between polls for new events. The default takes about 0.5 ms.
-  std::size_t apply_batch_entries = 512;
-  EntryObserver* observer = nullptr;  // optional; must outlive the replica
-};
-
-// The requests of one iteration, encoded into a single buffer that their log entries then share.
-class RequestBatch {
- public:
-  enum class Mode : std::uint8_t {
-    kWrite,
-    kRead,       // linearizable
-    kLocalRead,  // reads the local state in any role (READONLY, KV.HASH)
-  };
-  struct Item {
-    std::uint64_t id = 0;          // chosen by the caller and returned in Completion
-    std::uint64_t connection = 0;  // commands of one connection keep their order
-    Mode mode = Mode::kRead;
-    Index min_index;               // a local read waits until this index is applied
-    bool has_short_reply = false;  // see kv::RequestInfo
-    std::size_t offset = 0;        // start of the encoded request in buffer()
-    std::size_t size = 0;
-    bool is_brief = false;  // a read that fails after Options::election_wait, whatever the cause
-  };
-
-  // To add a request, call begin(), append to buffer() with kv::encode_request(), and then call
-  // commit() or abandon(). begin() reserves space for the leader's timestamp.
-  Bytes& begin();
-  void commit(std::uint64_t id, std::uint64_t connection, Mode mode, Index min_index = {},
-              bool has_short_reply = false);
-  void abandon();
-  // Requires: the last request is a read.
-  void mark_last_brief() { items_.back().is_brief = true; }
-  // Requires: the batch has at least two requests.
-  void swap_last_two() { std::swap(items_.back(), items_[items_.size() - 2]); }
-
-  [[nodiscard]] Bytes& buffer() { return buffer_; }
-  // The number of bytes appended since begin().
-  [[nodiscard]] std::size_t request_bytes() const { return buffer_.size() - request_offset_; }
-  [[nodiscard]] const std::vector<Item>& items() const { return items_; }
-  [[nodiscard]] bool empty() const { return items_.empty(); }
-  [[nodiscard]] Bytes take_buffer();
-  void clear();
-
- private:
-  Bytes buffer_;
-  std::vector<Item> items_;
-  std::size_t request_offset_ = 0;
-};
-
-struct Completion {
-  enum class Outcome : std::uint8_t {
-    kReplied,    // `reply` is the result (or a deterministic error of the command)
-    kUncertain,  // appended at `index`, outcome unknown
-    kNotLeader,  // definitely not applied; this node is not the leader
-    kNoLeader,   // definitely not applied; no leader was found in time (see ClientWait)
-    kRefused,    // definitely not applied; `reply` is the error
-  };
-  std::uint64_t id = 0;
-  Outcome outcome = Outcome::kReplied;
-  Index index;  // log index (revision) of a write, for kReplied and kUncertain
-  kv::Reply reply;
-  Duration execution_time{};  // of a read, or of the dry run and the application of a write
-  Index applied{};            // this node's applied index when the request completed
-};
-
-// The driver's work after an iteration. It must start writing the `persist` batches, send
-// `messages` and deliver `completions` to the clients, in that order. It need not wait for the
-// batches to be durable before it sends the messages.
-struct Output {
-  // Log writes. The replica withholds the messages that depend on a batch until the driver calls
-  // persisted().
-  std::vector<raft::PersistBatch> persist;
-  std::vector<Outgoing> messages;
-  std::vector<Completion> completions;
-  std::vector<raft::SnapshotRead> snapshot_reads;
-  std::optional<raft::SnapshotStore> snapshot_store;
-  std::optional<Index> log_compacted;
-  std::vector<raft::Trace> trace;
-  bool role_changed = false;
-  // True if this node's state differs from the majority's. It must stop serving and be repaired
-  // from a snapshot.
-  bool diverged = false;
-  Duration clock_jump{};  // by which the cluster time has followed the wall clock forward
-  Instant next_deadline;
-};
-
-// A human-readable summary of the node's health.
-struct Health {
-  bool healthy = false;  // all members are healthy, which only a leader can know
-  std::string message;
-};
-
-struct StateHashStatus {
-  Index verified;  // the latest index at which a majority had equal hashes
-  std::uint64_t comparisons = 0;
-  std::uint64_t mismatches = 0;
-  bool diverged = false;  // this node's hashes differ from the majority's
-  // True if the history checksum differs, which means that this node applied different entries.
-  bool history_diverged = false;
-};
 
 class Replica {
  public:

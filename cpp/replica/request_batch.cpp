@@ -1,6 +1,9 @@
+#include "replica/request_batch.hpp"
+
 #include <utility>
 
-#include "replica/replica.hpp"
+#include "base/check.hpp"
+#include "kv/machine/state_machine.hpp"
 
 namespace kvcluster::replica {
 namespace {
@@ -21,9 +24,7 @@ void RequestBatch::commit(std::uint64_t id, std::uint64_t connection, Mode mode,
       {id, connection, mode, min_index, has_short_reply, request_offset_, request_bytes()});
 }
 
-void RequestBatch::abandon() {
-  buffer_.resize(request_offset_ - kv::StateMachine::kEntryTimeBytes);
-}
+void RequestBatch::cancel() { buffer_.resize(request_offset_ - kv::StateMachine::kEntryTimeBytes); }
 
 Bytes RequestBatch::take_buffer() {
   // Copy a small buffer. The copy has no spare capacity, and the next batch reuses the original.

@@ -6,6 +6,16 @@
 
 namespace kvcluster::replica {
 
+void Stall::observe(Instant now, Index reached, bool is_waiting) {
+  // A longer gap is a pause of this node, after which the progress may only be unread.
+  constexpr Duration kMaxGap = std::chrono::seconds(1);
+  const bool continues = was_waiting_ && is_waiting && reached == reached_;
+  length_ = continues ? length_ + std::min(now - observed_at_, kMaxGap) : Duration{};
+  observed_at_ = now;
+  reached_ = reached;
+  was_waiting_ = is_waiting;
+}
+
 void ServiceState::set_has_leader(Instant now, bool has_leader) {
   if (has_leader == this->has_leader()) return;
   leader_lost_at_ = has_leader ? Instant::max() : now;
@@ -20,7 +30,7 @@ void ServiceState::on_resumed(Instant now, Duration stall) {
 
 void ServiceState::on_reported_outage(Instant now) {
   has_reported_outage_ = true;
-  overdue_until_ = outage_ended_at_ = now;
+  cut_off_until_ = overdue_until_ = outage_ended_at_ = now;
 }
 
 void ServiceState::on_long_absence(Instant now, Duration absence) {

@@ -1,12 +1,14 @@
 // Whether a node can serve its clients, and for how long it could not. The waits of requests, the
-// health reports and the closing of connections all follow from this state. It uses five terms:
+// health reports and the closing of connections all follow from this state. It uses six terms:
 //
 //   contact      A follower has contact while it hears from its leader and syncs its entries. A
 //                leader has contact while it hears from a majority.
 //   outage       A gap in the contact, or a pause of the event loop, of over `max_contact_gap`.
 //   absence      The part of an outage in which the cluster serves without this node (absence/).
-//   overdue      An outage has delayed the request. A write is *abandoned* if it is overdue and its
-//                client has hung up.
+//   overdue      An outage has delayed the request.
+//   late         A write has waited as long for another reason (routing/abandoned_writes.hpp). It
+//   is
+//                *abandoned* if it is overdue or late, and its client has hung up.
 //   unavailable  The node is not a serving member, or has had no leader for `leader_wait`. It fails
 //                requests at once.
 //
@@ -22,9 +24,24 @@
 #include <algorithm>
 #include <chrono>
 
+#include "base/ids.hpp"
 #include "base/time.hpp"
 
 namespace kvcluster::replica {
+
+// Measures for how long work has been waiting for an index that does not advance.
+class Stall {
+ public:
+  // Must be called in each iteration.
+  void observe(Instant now, Index reached, bool is_waiting);
+  [[nodiscard]] Duration length() const { return length_; }
+
+ private:
+  Instant observed_at_{};
+  Index reached_;
+  bool was_waiting_ = false;
+  Duration length_{};
+};
 
 class ServiceState {
  public:
@@ -76,6 +93,11 @@ class ServiceState {
   // `until` is in the future if the peer has announced a long request. It is Instant::max() for the
   // only voter, which needs no contact.
   void on_contact(Instant until) { contact_until_ = until; }
+  // `time` is when this node last heard from a majority, whether or not they have a leader.
+  void on_majority_heard(Instant time) {
+    if (time - majority_heard_at_ > limits.max_contact_gap) cut_off_until_ = time;
+    majority_heard_at_ = time;
+  }
   // Excludes the time of a long request, which has just ended on this node.
   void on_resumed(Instant now, Duration stall);
   // The leader has reported that it could not serve this node for longer than `max_contact_gap`.
@@ -92,6 +114,12 @@ class ServiceState {
   // Like is_overdue(), but also returns true if the next check() may find an outage.
   [[nodiscard]] bool may_be_overdue(Instant arrival, Instant now) const {
     return is_overdue(arrival) || now - checked_contact_ > limits.max_contact_gap;
+  }
+  // Like may_be_overdue(), but only for an outage in which this node's host may have lost its
+  // clients' packets too. That excludes the failure of another node.
+  [[nodiscard]] bool may_have_been_cut_off(Instant since, Instant now) const {
+    return may_be_overdue(since, now) &&
+           (since <= cut_off_until_ || now - majority_heard_at_ > limits.max_contact_gap);
   }
   // An abandoned write must not run, because its client may have sent newer writes to another node.
   // `has_hung_up` may make a system call. A write is pending from the earliest time that its holder
@@ -112,6 +140,9 @@ class ServiceState {
   [[nodiscard]] Duration long_absence() const { return long_absence_; }
 
   Limits limits;
+  // These only feed the health reports. A change of the leader does not end them.
+  Stall commit_stall;
+  Stall sync_stall;  // of this node's log
 
  private:
   Instant leader_lost_at_{};  // Instant::max() while there is a leader
@@ -120,6 +151,8 @@ class ServiceState {
   Instant checked_contact_{};  // contact_until_ at the last check()
   Instant checked_at_{};
   bool has_reported_outage_ = false;  // since the last check()
+  Instant majority_heard_at_{};
+  Instant cut_off_until_ = Instant::min();  // it heard no majority, or the leader did not hear it
   Instant overdue_until_ = Instant::min();
   Instant outage_ended_at_ = Instant::min();
   Instant long_absence_ended_at_ = Instant::min();

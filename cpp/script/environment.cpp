@@ -5,18 +5,18 @@
 namespace kvcluster::script {
 namespace {
 
-// If the value is a proxy, pushes its underlying table from the registry. Otherwise returns false.
-bool push_underlying_table(lua_State* lua, int index) {
-  if (!lua_istable(lua, index)) return false;
-  lua_pushvalue(lua, index);
-  lua_rawget(lua, LUA_REGISTRYINDEX);
-  if (lua_istable(lua, -1)) return true;
-  lua_pop(lua, 1);
-  return false;
-}
-
 int raise_readonly_error(lua_State* lua) {
   return luaL_error(lua, "Attempt to modify a readonly table");
+}
+
+// If the value is a proxy, pushes its underlying table. Otherwise returns false. No script can
+// obtain raise_readonly_error, so it identifies a proxy's metatable. A table with the proxies as
+// keys would be hashed by address, and would make the garbage collector's work differ between runs.
+bool push_underlying_table(lua_State* lua, int index) {
+  if (!lua_istable(lua, index) || luaL_getmetafield(lua, index, "__newindex") == 0) return false;
+  const bool is_proxy = lua_tocfunction(lua, -1) == raise_readonly_error;
+  lua_pop(lua, 1);
+  return is_proxy && luaL_getmetafield(lua, index, "__index") != 0;
 }
 
 int raise_missing_global(lua_State* lua) {
@@ -109,9 +109,6 @@ void make_readonly_proxy(lua_State* lua) {
   lua_pushvalue(lua, -2);
   lua_setfield(lua, -2, "__metatable");  // hides the real metatable
   lua_setmetatable(lua, -2);
-  lua_pushvalue(lua, -1);
-  lua_pushvalue(lua, table);
-  lua_rawset(lua, LUA_REGISTRYINDEX);
   lua_replace(lua, table);
 }
 

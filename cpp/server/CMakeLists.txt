@@ -6,6 +6,7 @@ kv_layer(server
     clock.cpp
     driver.cpp
     driver_status.cpp
+    earlier_settings.cpp
     export/dump_file.cpp
     export/export_thread.cpp
     export/redis_watcher.cpp

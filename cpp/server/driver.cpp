@@ -21,6 +21,7 @@
 #include "net/ip_address.hpp"
 #include "server/client_socket.hpp"
 #include "server/clock.hpp"
+#include "server/earlier_settings.hpp"
 #include "server/export/redis_watcher.hpp"
 #include "server/http_endpoints.hpp"
 #include "server/logging/crash_reporter.hpp"
@@ -50,6 +51,10 @@ std::shared_ptr<const net::PeerTls> peer_tls(const settings::NodeOptions& option
   return options.peer_secret.empty() ? nullptr : net::PeerTls::make(options.peer_secret).value();
 }
 
+std::string describe_redis_write(const std::string& path) {
+  return fmt::format("another program has written to {}. {}", path, frontend::kRedisFilesAdvice);
+}
+
 }  // namespace
 
 Driver::Driver(settings::NodeOptions options, std::shared_ptr<NodeLog> log,
@@ -67,7 +72,8 @@ Driver::Driver(settings::NodeOptions options, std::shared_ptr<NodeLog> log,
                   }),
       workers_(
           io_, options_.snapshot_chunk_bytes,
-          {options_.dump_file, options_.data_dir, options_.dump_link},
+          {options_.dump_file, options_.data_dir, options_.dump_link,
+           read_load_time(options_.data_dir)},
           [this](const node::LogWritten& written) {
             node_.on_log_written(written);
             record_sync_latency();
@@ -118,8 +124,12 @@ Result<std::unique_ptr<Driver>> Driver::open(settings::NodeOptions options) {
   const std::uint64_t faults = major_page_faults();
   KV_TRY(kv::catch_corruption([&] { return driver->node_.open(); }));
   driver->startup_page_faults_ = major_page_faults() - faults;
+  if (const std::string path = find_later_writes(driver->workers_.dump());
+      !path.empty() && driver->is_alone()) {
+    return fail(ErrorCode::kUnavailable, describe_redis_write(path));
+  }
   KV_TRY(driver->listen());
-  KV_TRY(open_password_history(driver->options_.data_dir, driver->clients_.passwords(),
+  KV_TRY(open_earlier_settings(driver->options_.data_dir, driver->node_.replica(), driver->clients_,
                                *driver->log_));
   driver->announce();
   driver->password_watcher_ = watch_password_file(driver->io_, *driver, *driver->log_);
@@ -128,6 +138,7 @@ Result<std::unique_ptr<Driver>> Driver::open(settings::NodeOptions options) {
                         std::bind_front(&Driver::on_redis_file_changed, driver.get()));
   // This comes last, so that Redis can still take over after a start that fails.
   KV_TRY(driver->workers_.dump().remove_link());
+  forget_load_time(driver->options_.data_dir);
   return driver;
 }
 
@@ -248,11 +259,18 @@ void Driver::announce() {
     log_->warn("--notify-keyspace-events: " + classes.error().context, {{"event", "no_keymiss"}});
 }
 
-void Driver::on_redis_file_changed(const std::string& path) {
+bool Driver::is_alone() const {
+  const replica::Replica* const replica = node_.replica();
+  return replica != nullptr ? replica->core().configuration().members.size() == 1
+                            : options_.peers.empty() && options_.join.empty();
+}
+
+// The other members of a larger cluster would serve the same data, so stopping one would not help.
+void Driver::on_redis_file_changed(const std::string& path, bool is_stale) {
+  if (is_stale && is_alone())
+    return node_.fail({ErrorCode::kUnavailable, describe_redis_write(path)});
   if (!std::exchange(changed_redis_file_, path).empty()) return;
-  log_->warn(
-      fmt::format("another program has written to {}. {}", path, frontend::kRedisFilesAdvice),
-      {{"event", "redis_files_changed"}});
+  log_->warn(describe_redis_write(path), {{"event", "redis_files_changed"}});
 }
 
 void Driver::reload() {

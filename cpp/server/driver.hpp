@@ -102,7 +102,8 @@ class Driver final : public frontend::LocalNode, node::Machine, node::Observer {
   // Runs ready handlers, and returns the time that they took.
   Duration drain();
   void poll_http(bool probes_only);
-  void on_redis_file_changed(const std::string& path);
+  [[nodiscard]] bool is_alone() const;
+  void on_redis_file_changed(const std::string& path, bool is_stale);
   // Records the latency of any WAL syncs since the last call.
   void record_sync_latency();
 

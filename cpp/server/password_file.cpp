@@ -2,15 +2,10 @@
 
 #include <fmt/format.h>
 
-#include <sstream>
-
 #include "settings/secret_file.hpp"
-#include "storage/posix_disk.hpp"
 
 namespace kvcluster::server {
 namespace {
-
-constexpr const char* kPasswordHistoryFile = "PASSWORDS";
 
 void install_password(const Result<std::string>& password, frontend::NodeView& view,
                       node::EventLog& log) {
@@ -30,29 +25,6 @@ void install_password(const Result<std::string>& password, frontend::NodeView& v
 }
 
 }  // namespace
-
-Status open_password_history(const std::string& data_dir, frontend::PasswordHistory& history,
-                             node::EventLog& log) {
-  auto opened = storage::open_posix_disk(data_dir);
-  if (!opened) return std::unexpected(std::move(opened).error());
-  const std::shared_ptr<storage::Disk> disk = std::move(*opened);
-  const auto file = storage::read_file(*disk, kPasswordHistoryFile, kv::Users::kMaxBytes);
-  if (!file && file.error().code != ErrorCode::kNotFound) return std::unexpected(file.error());
-  frontend::PasswordHashes saved;
-  std::istringstream lines(file.value_or(""));
-  for (Bytes line; std::getline(lines, line);) saved.insert(line);
-  history.open(std::move(saved), [disk, &log](const frontend::PasswordHashes& hashes) {
-    Bytes text;
-    for (const Bytes& hash : hashes) text.append(hash).append("\n");
-    const Status written = storage::replace_file(*disk, kPasswordHistoryFile, text);
-    if (written) return;
-    log.error(fmt::format("failed to record the password's hash: {}. After the next change of the "
-                          "password, check `kvcluster status` for extra passwords",
-                          written.error().context),
-              {{"event", "password_not_recorded"}});
-  });
-  return {};
-}
 
 std::unique_ptr<FileWatcher> watch_password_file(asio::io_context& io, frontend::NodeView& view,
                                                  node::EventLog& log) {

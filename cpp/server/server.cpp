@@ -15,6 +15,7 @@
 #include "node/quota.hpp"
 #include "server/driver.hpp"
 #include "server/http_endpoints.hpp"
+#include "storage/checkpoint/lmdb_tree.hpp"
 
 namespace kvcluster::server {
 namespace {
@@ -41,6 +42,8 @@ Error with_advice(const Error& error, const settings::NodeOptions& options) {
 auto stopped_error() { return fail(ErrorCode::kClosed, "the node has stopped"); }
 
 }  // namespace
+
+Status check_storage_library() { return storage::check_lmdb_version(); }
 
 struct Server::Impl {
   explicit Impl(std::unique_ptr<Driver> opened)

@@ -24,6 +24,9 @@ struct StateHash {
   std::uint64_t keys = 0;
 };
 
+// Checks the version of the storage library, as a start does. Errors: kVersionMismatch.
+[[nodiscard]] Status check_storage_library();
+
 // Thread-safety: all methods are thread-safe, but must not race with the destructor.
 class Server {
  public:

@@ -70,7 +70,7 @@ void WalThread::run() {
     node::LogWritten report = node::write_jobs(wal_, work_, monotonic_now, synced);
     const bool failed = report.error.has_value();
     report_(std::move(report));
-    if (failed) return;  // a WAL failure is fatal, so abandon the queue
+    if (failed) return;  // a WAL failure is fatal, so cancel the queue
   }
 }
 

@@ -7,25 +7,34 @@
 #include <utility>
 
 #include "base/endpoint.hpp"
+#include "base/secret_text.hpp"
 #include "kv/state/events/notifications.hpp"
 #include "net/ip_address.hpp"
 #include "net/peer_tls.hpp"
 #include "raft/configuration.hpp"
 #include "settings/secret_file.hpp"
+#include "settings/setting_text.hpp"
 
 namespace kvcluster::settings {
 namespace {
 
-constexpr std::size_t kMaxHostBytes = 255;  // RFC 1035, 2.3.4
-
 auto invalid_option(std::string message) {
   return fail(ErrorCode::kInvalidArgument, std::move(message));
+}
+
+Status check_host(BytesView flag, const std::string& host) {
+  if (net::is_valid_host(host)) return {};
+  return invalid_option(
+      fmt::format("{}: '{}' must be an IP address or a host name of at most 255 bytes, without a "
+                  "port, brackets or whitespace",
+                  flag, host));
 }
 
 Status check_listeners(const NodeOptions& options) {
   const auto hosts = net::parse_listen_hosts(options.host);
   if (hosts.empty() || std::ranges::count(hosts, std::string(), &net::ListenHost::name) != 0)
     return invalid_option(fmt::format("--host must list addresses, but is '{}'", options.host));
+  for (const net::ListenHost& host : hosts) KV_TRY(check_host("--host", host.name));
   if (!options.socket_mode()) {
     return invalid_option(fmt::format("--unixsocketperm must be an octal mode up to 777, not '{}'",
                                       options.unixsocketperm));
@@ -66,11 +75,7 @@ Status check_addresses(const NodeOptions& options) {
   if (options.advertise_port == 0 || options.advertise_peer_port == 0) {
     return invalid_option("cannot advertise port 0; use the port at which this node is reachable");
   }
-  if (advertised.size() > kMaxHostBytes) {
-    return invalid_option(
-        fmt::format("the host name must be at most {} bytes long", kMaxHostBytes));
-  }
-  return {};
+  return check_host("--advertise", advertised);
 }
 
 Status check_peer_secret(const NodeOptions& options) {
@@ -93,8 +98,8 @@ Status check_peer_secret(const NodeOptions& options) {
 
 Status check_password(const NodeOptions& options) {
   const std::vector<BytesView> passwords = split_secrets(options.password);
-  if (std::ranges::find_first_of(passwords, split_secrets(options.peer_secret)) !=
-      passwords.end()) {
+  const std::vector<BytesView> secrets = split_secrets(without_bom(options.peer_secret));
+  if (std::ranges::find_first_of(passwords, secrets) != passwords.end()) {
     return invalid_option(
         "the password must differ from the peer secret, or any client could act as a member of the "
         "cluster. To generate another secret, run: head -c 32 /dev/urandom | base64");
@@ -133,17 +138,15 @@ Status check_tls(const NodeOptions& options) {
 Result<std::vector<Endpoint>> parse_join(const std::string& text) {
   std::vector<Endpoint> addresses;
   if (text.empty() || text == kJoinLater) return addresses;
-  for (std::size_t begin = 0; begin <= text.size();) {
-    const std::size_t end = std::min(text.find(',', begin), text.size());
-    const std::string item = text.substr(begin, end - begin);
-    begin = end + 1;
+  for (const std::string& item : split_list(text)) {
     auto address = parse_endpoint(item.find(':') == std::string::npos ? "127.0.0.1:" + item : item);
-    if (!address || address->port == 0) {
+    if (!address || !net::is_valid_host(address->host)) {
       return invalid_option(
           fmt::format("--join: invalid address '{}'; expected HOST:PORT or a local port", item));
     }
     addresses.push_back(std::move(*address));
   }
+  if (addresses.empty()) return invalid_option("--join lists no address");
   return addresses;
 }
 
@@ -178,6 +181,7 @@ Status check_peers(const NodeOptions& options) {
     return invalid_option(fmt::format("a cluster can have at most {} members", raft::kMaxMembers));
   }
   for (const PeerAddress& peer : options.peers) {
+    KV_TRY(check_host("--peers", peer.host));
     if (peer.id == options.id) return invalid_option("a node must not list itself as a peer");
     if (peer.id == kNoNode || peer.port == 0)
       return invalid_option("each peer needs an ID and a port");

@@ -11,15 +11,15 @@
 
 namespace kvcluster::settings {
 
-// Returns the first kMaxSecrets non-empty lines of the file, joined by newlines.
-// Errors: kInvalidArgument, naming `flag`, if the file is missing or world-writable, if its first
-// line is empty, or if a line exceeds kMaxSecretBytes.
+// Returns the secrets of the file (see parse_secrets()), joined by newlines. A sealed memory file
+// carries the value of Redis's `requirepass`, and is returned unchanged.
+// Errors: kInvalidArgument, naming `flag`, if the file is missing, world-writable or malformed, or
+// if a line exceeds kMaxSecretBytes.
 [[nodiscard]] Result<std::string> read_secret_file(BytesView flag, const std::string& path);
 
 // Returns the non-empty lines of `secrets`, as views into it.
 [[nodiscard]] std::vector<BytesView> split_secrets(BytesView secrets);
 
-inline constexpr std::size_t kMaxSecrets = 2;  // the old and the new secret of a rotation
 inline constexpr std::size_t kMaxSecretBytes = 512;
 
 }  // namespace kvcluster::settings

@@ -176,8 +176,8 @@ inline constexpr auto kRows<NodeOptions> = std::to_array<Row<NodeOptions>>({
      {"peer-secret-file", "FILE",
       "Shared secret that authenticates and encrypts peer connections with TLS. Required unless "
       "--host has only loopback addresses. All nodes must use the same secret",
-      Details{.argument_help = "The secret is read from the first line of FILE. During a rotation, "
-                               "put the other secret on a second line, and the node accepts both",
+      Details{.argument_help = "FILE holds only the secret. During a rotation, put the other "
+                               "secret on a second line, and the node accepts both",
               .is_secret = true,
               .python = "peer_secret"}}},
     {&NodeOptions::plain_peers,
@@ -216,9 +216,9 @@ inline constexpr auto kRows<NodeOptions> = std::to_array<Row<NodeOptions>>({
       "Accept Redis Cluster clients too. CLUSTER describes one shard whose primary is the leader"}},
     {&NodeOptions::password,
      {"requirepass-file", "FILE", "Password that clients must send with AUTH",
-      Details{.argument_help = "The password is read from the first line of FILE. During a "
-                               "rotation, put the other password on a second line, and the node "
-                               "accepts both. The file is reloaded when it changes",
+      Details{.argument_help = "FILE holds only the password. During a rotation, put the other "
+                               "password on a second line, and the node accepts both. The file is "
+                               "reloaded when it changes",
               .is_secret = true,
               .python = "password"}}},
     {&NodeOptions::allow_no_password,
@@ -334,8 +334,10 @@ inline constexpr auto kRows<NodeOptions> = std::to_array<Row<NodeOptions>>({
      {"dump-file", "FILE", "RDB file that SAVE and BGSAVE write. The node never loads it"}},
     {&NodeOptions::dump_interval,
      {"dump-interval-ms", "MS",
-      "Pause between automatic writes of --dump-file while the data changes; 0 disables them",
-      Details{.max = 31'536'000'000, .is_mutable = true}}},
+      "Pause between periodic writes of --dump-file while the data changes; 0 disables them",
+      Details{.argument_help = "`never` disables all automatic dumps, including the one at a stop",
+              .max = 31'536'000'000,
+              .is_mutable = true}}},
     {&NodeOptions::dump_at_stop,
      {"dump-at-stop", "",
       "Write --dump-file when the only member of a cluster stops. Needs --dump-link or a nonzero "

@@ -16,6 +16,16 @@ std::vector<std::string> choices(BytesView unit) {
   }
 }
 
+std::vector<std::string> split_list(BytesView text) {
+  std::vector<std::string> items;
+  for (std::size_t end = 0, begin = 0;
+       (begin = text.find_first_not_of(", ", end)) != BytesView::npos;) {
+    end = text.find_first_of(", ", begin);
+    items.emplace_back(text.substr(begin, end - begin));
+  }
+  return items;
+}
+
 Duration time_unit(const Setting& setting) {
   const BytesView unit = setting.unit;
   if (unit == "SECONDS") return std::chrono::seconds(1);

@@ -18,6 +18,9 @@ std::string name_of(BytesView unit, Enum value) {
   return choices(unit).at(static_cast<std::size_t>(value));
 }
 
+// Splits a list at commas and spaces, and drops empty items.
+[[nodiscard]] std::vector<std::string> split_list(BytesView text);
+
 // Returns the unit that a duration setting assumes for a bare number.
 [[nodiscard]] Duration time_unit(const Setting& setting);
 

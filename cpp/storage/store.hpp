@@ -111,7 +111,7 @@ class Store {
   // Opens the newest durable checkpoint for streaming. Errors: kNotFound if there is none yet.
   [[nodiscard]] Result<std::unique_ptr<SnapshotReader>> open_snapshot();
   [[nodiscard]] Result<std::unique_ptr<SnapshotWriter>> begin_install();
-  // Makes an installed snapshot the base of the table. Abandons any checkpoint in progress.
+  // Makes an installed snapshot the base of the table. Cancels any checkpoint in progress.
   [[nodiscard]] Result<OldLayers> adopt(const InstalledSnapshot& installed);
 
  private:

@@ -1,6 +1,6 @@
 // The type byte and the field order of each peer message. The encoder and the decoder both follow
 // these lists. peer_message_codec.cpp has the encoding of each field. Type numbers are never
-// reused.
+// reused, and 31 is retired. tests/data/peer-protocol.txt has an encoding of each type.
 #pragma once
 
 #include <concepts>
@@ -56,9 +56,6 @@ auto layout(Is<replica::ExecutionReport> auto& m) { return Layout(36, m.id, m.ti
 auto layout(Is<replica::ReadIndexRequest> auto& m) { return Layout(30, m.id); }
 auto layout(Is<replica::ReadIndexReply> auto& m) {
   return Layout(32, m.id, m.index, m.durable.leader, m.durable.followers, m.time);
-}
-auto layout(Is<replica::UntimedReadIndexReply> auto& m) {
-  return Layout(31, m.id, m.index, m.durable.leader, m.durable.followers);
 }
 auto layout(Is<replica::ChecksumReport> auto& m) { return Layout(18, m.index, m.history, m.state); }
 auto layout(Is<replica::ChecksumVerdict> auto& m) {

@@ -16,6 +16,54 @@ tests:
         eval_time: 4m
         exp_samples: [{labels: '{job="kvcluster"}', value: 1}]
 
+  - name: a stalled disk is a warning, and a cluster that cannot commit is critical at once
+    interval: 1m
+    input_series:
+      - series: kvcluster_build_info{job="kvcluster", instance="a"}
+        values: 1x2
+      - series: kvcluster_warning{job="kvcluster", instance="a", name="cannot_commit"}
+        values: 0 0 1
+      - series: kvcluster_warning{job="kvcluster", instance="b", name="disk_stalled"}
+        values: 0 1 1
+    promql_expr_test:
+      - expr: sum by (alertname, severity) (ALERTS{alertstate="firing"})
+        eval_time: 1m
+        exp_samples: [{labels: '{alertname="KvclusterDiskStalled", severity="warning"}', value: 1}]
+      - expr: sum by (alertname) (ALERTS{alertstate="firing", severity="critical"})
+        eval_time: 2m
+        exp_samples: [{labels: '{alertname="KvclusterCannotCommit"}', value: 1}]
+
+  - name: a full disk is critical only while the leader refuses writes
+    interval: 1m
+    input_series:
+      - series: kvcluster_is_leader{job="kvcluster", instance="a"}
+        values: 1 1
+      - series: kvcluster_is_leader{job="kvcluster", instance="b"}
+        values: 0 0
+      - series: kvcluster_quota_exceeded{job="kvcluster", instance="a"}
+        values: 0 1
+      - series: kvcluster_quota_exceeded{job="kvcluster", instance="b"}
+        values: 1 1
+    promql_expr_test:
+      - expr: ALERTS{alertname="KvclusterQuotaExceeded"}
+        eval_time: 0m
+        exp_samples: []
+      - expr: sum by (instance) (ALERTS{alertname="KvclusterQuotaExceeded", alertstate="firing"})
+        eval_time: 1m
+        exp_samples: [{labels: '{instance="a"}', value: 1}]
+
+  - name: a difference that no majority decides keeps alerting
+    interval: 1m
+    input_series:
+      - series: kvcluster_hash_mismatches_total{job="kvcluster", instance="a"}
+        values: 1x20
+      - series: kvcluster_warning{job="kvcluster", instance="a", name="checksums_differ"}
+        values: 1x20
+    promql_expr_test:
+      - expr: sum by (job) (ALERTS{alertname="KvclusterDiverged", alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{job="kvcluster"}', value: 1}]
+
   - name: a leader that cannot be scraped is still a leader
     interval: 1m
     input_series:

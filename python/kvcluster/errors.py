@@ -8,7 +8,7 @@
 | `WatchError`   | `"not applied"` | A watched key changed, or the watch was lost.             |
 | `CommandError` | `"not applied"` | The command is invalid or not permitted.                  |
 | `CommandError` | `"applied"`     | A script, transaction or pipeline failed, but also wrote. |
-| `ReplyLost`    | `"applied"`     | The reply is no longer stored.                            |
+| `ReplyLost`    | `"applied"`     | The reply is no longer stored, or has outlived a TTL.     |
 | `Timeout`      | `"unknown"`     | The write may have been applied, or may be applied later. |
 """
 
@@ -83,7 +83,10 @@ class NotLeader(KvError, exceptions.ReadOnlyError, exceptions.ConnectionError):
 
 
 class ReplyLost(KvError, exceptions.ResponseError):
-    """The write was applied once. Its reply was lost, and was too large to keep for the retry."""
+    """The write was applied once, but its reply is not available.
+
+    It was too large to keep for a retry, or is so late that a TTL set by the write has passed.
+    """
 
     outcome = "applied"
 

@@ -92,7 +92,7 @@ class FuzzConnection {
   }
 
   FakeNodeView view_;
-  replica::ChangeRing ring_{4096};
+  node::ChangeRing ring_{4096};
   Parts parts_{view_, kPartsCallbacks};
   Bytes input_;
   wire::OutputBuffer output_;

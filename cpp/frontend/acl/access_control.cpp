@@ -74,11 +74,18 @@ const kv::User* AccessControl::find(BytesView name) const {
   return found == users_->end() ? nullptr : &found->second;
 }
 
+bool AccessControl::is_distrusted(const kv::User& user) const {
+  if (!distrusted_until_ || user.name == kv::kDefaultUser) return false;
+  const kv::User& stored_default = users_->find(kv::kDefaultUser)->second;
+  return stored_default.enabled && stored_default.any_password &&
+         user.revision() <= *distrusted_until_;
+}
+
 bool AccessControl::check_password(BytesView name, BytesView password) const {
   // Hash first, so that the timing does not reveal whether the user exists.
   const Bytes hash = password_hash(password);
   const kv::User* const user = find(name);
-  if (user == nullptr || !user->enabled) return false;
+  if (user == nullptr || !user->enabled || is_distrusted(*user)) return false;
   return user->any_password || std::ranges::any_of(user->passwords, [&hash](const Bytes& stored) {
            // Compares every byte, so that the timing does not reveal a prefix of the hash.
            return stored.size() == hash.size() &&

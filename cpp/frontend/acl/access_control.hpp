@@ -36,6 +36,11 @@ class AccessControl {
   // As in Redis, authenticated connections stay authenticated.
   void passwords_changed(PasswordHashes retired);
   [[nodiscard]] const PasswordHashes& retired() const { return retired_; }
+  // Refuses the logins of the users that are unchanged since `index`, if the replicated default
+  // user is open. See PasswordHistory.
+  void distrust_until(std::optional<Index> index) { distrusted_until_ = index; }
+  [[nodiscard]] std::optional<Index> distrusted_until() const { return distrusted_until_; }
+  [[nodiscard]] bool is_distrusted(const kv::User& user) const;
   // Returns true if the users have changed since the last call. The caller must then notify every
   // Login.
   [[nodiscard]] bool take_changed() { return std::exchange(changed_, false); }
@@ -74,6 +79,7 @@ class AccessControl {
   std::map<Bytes, Permissions, std::less<>> permissions_;  // cache, by user name
   std::uint64_t generation_ = 0;
   std::optional<Index> cut_off_at_;
+  std::optional<Index> distrusted_until_;
   bool allows_anonymous_admin_ = false;
   bool changed_ = false;
 };

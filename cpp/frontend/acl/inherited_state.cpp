@@ -9,9 +9,7 @@
 #include "kv/state/cluster_settings.hpp"
 
 namespace kvcluster::frontend {
-namespace {
 
-// The names are untrusted, so they are escaped and their size is limited.
 std::string list_names(const std::set<Bytes>& all) {
   constexpr std::size_t kMaxNames = 10;
   constexpr std::size_t kMaxNameBytes = 64;
@@ -25,8 +23,6 @@ std::string list_names(const std::set<Bytes>& all) {
 }
 
 constexpr const char* kInheritedFormat = "Users from before: {}. Stored settings from before: {}.";
-
-}  // namespace
 
 InheritedState InheritedState::of(const kv::StateMachine& state) {
   InheritedState found;

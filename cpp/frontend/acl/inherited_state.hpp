@@ -11,7 +11,11 @@ namespace kvcluster::frontend {
 
 inline constexpr BytesView kInheritedStateAdvice =
     "Anybody who could connect may have created them. Check them with ACL LIST and CONFIG GET, and "
-    "undo those that you do not know. Then run CONFIG RESETSTAT on that node.";
+    "undo those that you do not know. ACL SETUSER NAME on enables a user that is off. Then run "
+    "CONFIG RESETSTAT on that node.";
+
+// Returns the first few names. They are untrusted, so they are escaped and shortened.
+[[nodiscard]] std::string list_names(const std::set<Bytes>& all);
 
 struct InheritedState {
   // Omits the default user, and the settings that have their default value.

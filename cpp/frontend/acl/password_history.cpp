@@ -3,7 +3,6 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <chrono>
 #include <string>
 #include <utility>
 #include <vector>
@@ -11,16 +10,12 @@
 #include "kv/commands/acl/user_commands.hpp"
 
 namespace kvcluster::frontend {
-namespace {
 
-// Keeps a request that is refused at once from occupying the event loop.
-constexpr auto kRemovalRetryDelay = std::chrono::milliseconds(100);
-
-}  // namespace
-
-void PasswordHistory::open(PasswordHashes saved, Save save) {
+void PasswordHistory::open(PasswordHashes saved, Save save, bool was_open) {
   hashes_ = std::move(saved);
   save_ = std::move(save);
+  if (was_open && !view_.options().password.empty())
+    access_.distrust_until(view_.status().core.last_log.index);
   options_changed();
 }
 
@@ -32,16 +27,9 @@ void PasswordHistory::update(PasswordHashes hashes) {
   }
   if (hashes_.empty() && !hashes.empty() && view_.state() != nullptr)
     open_until_ = view_.status().core.last_log.index;
-  if (hashes != hashes_) save_(hashes);
+  if (hashes != hashes_ && !access_.distrusted_until()) save_(hashes);
   hashes_ = std::move(hashes);
   access_.passwords_changed(std::move(retired));
-}
-
-Instant PasswordHistory::next_poll() const {
-  const bool has_work =
-      step_ == Step::kCaughtUp || (step_ == Step::kIdle && !access_.retired().empty());
-  const bool can_submit = has_work && accepts_commands(view_.phase()) && view_.leader() != kNoNode;
-  return can_submit ? retry_at_ : Instant::max();
 }
 
 void PasswordHistory::watch_default_user() {
@@ -75,47 +63,54 @@ void PasswordHistory::list_inherited_state() {
 void PasswordHistory::poll(Instant now) {
   watch_default_user();
   if (open_until_) list_inherited_state();
-  if (now < next_poll()) return;
-  if (step_ == Step::kIdle) {
-    // This node may not have applied the entry that added the password.
-    removing_ = access_.retired();
-    kv::encode_applied_index(batch_.begin());
-    batch_.commit(kRequestId, 0, replica::RequestBatch::Mode::kRead, Index{},
-                  /*has_short_reply=*/true);
-    step_ = Step::kCatchingUp;
-    return;
-  }
-  const kv::User& user = view_.state()->users()->find(kv::kDefaultUser)->second;
-  std::vector<Bytes> rules;
-  for (const Bytes& hash : user.passwords) {
-    if (removing_.contains(hash)) rules.push_back("!" + hash);
-  }
-  if (rules.empty()) return finish_removal();
-  kv::encode_acl_setuser(kv::kDefaultUser, rules, batch_.begin());
-  batch_.commit(kRequestId, 0, replica::RequestBatch::Mode::kWrite, Index{},
-                /*has_short_reply=*/true);
-  step_ = Step::kRemoving;
-}
-
-void PasswordHistory::complete(const replica::Completion& completion) {
-  // The removal also fails if another member has removed the same password first.
-  if (completion.outcome != replica::Completion::Outcome::kReplied || completion.reply.is_error()) {
-    step_ = Step::kIdle;
-    retry_at_ = view_.now() + kRemovalRetryDelay;
-  } else if (step_ == Step::kCatchingUp) {
-    step_ = Step::kCaughtUp;
-  } else if (step_ == Step::kRemoving) {
+  if (writes_.is_idle()) removing_ = access_.retired();
+  if (!writes_.catch_up(now, has_work()) || turn_off_next_user()) return;
+  if (access_.distrusted_until()) end_distrust();
+  if (remove_retired_passwords()) return;
+  if (std::exchange(has_removed_, false)) {
     log_.info("removed this node's previous password from the default user",
               {{"event", "password_retired"}});
-    finish_removal();
   }
-}
-
-void PasswordHistory::finish_removal() {
-  step_ = Step::kIdle;
   PasswordHashes remaining = hashes_;
   for (const Bytes& hash : removing_) remaining.erase(hash);
   update(std::move(remaining));
+}
+
+bool PasswordHistory::turn_off_next_user() {
+  access_.refresh(view_.state());
+  for (const auto& [name, user] : *access_.users()) {
+    if (!user.enabled || !access_.is_distrusted(user)) continue;
+    Bytes request;
+    kv::encode_acl_setuser(name, std::vector<Bytes>{"off"}, request);
+    writes_.write(request);
+    turned_off_.insert(name);
+    return true;
+  }
+  return false;
+}
+
+void PasswordHistory::end_distrust() {
+  access_.distrust_until(std::nullopt);
+  save_(hashes_);
+  if (turned_off_.empty()) return;
+  log_.warn(fmt::format("turned off the users {}, because anybody could create them while this "
+                        "node had no password. Check each with ACL GETUSER NAME, and turn it on "
+                        "with ACL SETUSER NAME on",
+                        list_names(std::exchange(turned_off_, {}))),
+            {{"event", "users_turned_off"}});
+}
+
+bool PasswordHistory::remove_retired_passwords() {
+  std::vector<Bytes> rules;
+  for (const Bytes& hash : view_.state()->users()->find(kv::kDefaultUser)->second.passwords) {
+    if (removing_.contains(hash)) rules.push_back("!" + hash);
+  }
+  if (rules.empty()) return false;
+  Bytes request;
+  kv::encode_acl_setuser(kv::kDefaultUser, rules, request);
+  writes_.write(request);
+  has_removed_ = true;
+  return true;
 }
 
 }  // namespace kvcluster::frontend

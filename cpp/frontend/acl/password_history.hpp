@@ -9,6 +9,11 @@
 // it gets its first password therefore lists them, once it has applied its log. The same holds
 // when ACL SETUSER gives the default user its first password, or turns that user off.
 //
+// A start that adds the first password also turns those users off, if the default user is still
+// open. The node refuses their logins until then, and records its password only afterwards, so that
+// a crash repeats the step. Each member takes it, because anybody can turn the users on again
+// through a member that is still open.
+//
 // Thread-safety: none.
 #pragma once
 
@@ -18,6 +23,7 @@
 #include "frontend/acl/access_control.hpp"
 #include "frontend/acl/inherited_state.hpp"
 #include "frontend/node_view.hpp"
+#include "frontend/own_writes.hpp"
 #include "frontend/reply/reply_queue.hpp"
 #include "node/event_log.hpp"
 
@@ -27,35 +33,41 @@ class PasswordHistory {
  public:
   using Save = std::function<void(const PasswordHashes&)>;
 
-  // PopLedger uses the other request IDs of connection 0.
   static constexpr std::uint64_t kRequestId = kReplyNumberMask;
 
   // The arguments must outlive this object.
   PasswordHistory(const NodeView& view, replica::RequestBatch& batch, AccessControl& access,
                   InheritedState& inherited, node::EventLog& log)
-      : view_(view), batch_(batch), access_(access), inherited_(inherited), log_(log) {}
+      : view_(view),
+        writes_(view, batch, kRequestId),
+        access_(access),
+        inherited_(inherited),
+        log_(log) {}
 
-  // `saved` is the last value that an earlier process has passed to `save`.
-  void open(PasswordHashes saved, Save save);
+  // `saved` is the last value that an earlier process has passed to `save`. `was_open` is true if
+  // this node is known to have served its cluster, and never with a password.
+  void open(PasswordHashes saved, Save save, bool was_open = false);
   void options_changed() { update(hashes_); }
 
   void poll(Instant now);
-  [[nodiscard]] Instant next_poll() const;
-  void complete(const replica::Completion& completion);
-  // Called when the node has discarded its pending requests.
-  void forget_request() { step_ = Step::kIdle; }
+  [[nodiscard]] Instant next_poll() const { return writes_.next_poll(has_work()); }
+  [[nodiscard]] OwnWrites& writes() { return writes_; }
 
  private:
-  enum class Step : std::uint8_t { kIdle, kCatchingUp, kCaughtUp, kRemoving };
-
+  [[nodiscard]] bool has_work() const {
+    return !access_.retired().empty() || access_.distrusted_until();
+  }
   // Remembers `hashes` and the configured passwords.
   void update(PasswordHashes hashes);
-  void finish_removal();
+  // These two return true if they have sent a write.
+  [[nodiscard]] bool turn_off_next_user();
+  [[nodiscard]] bool remove_retired_passwords();
+  void end_distrust();
   void watch_default_user();
   void list_inherited_state();
 
   const NodeView& view_;
-  replica::RequestBatch& batch_;
+  OwnWrites writes_;
   AccessControl& access_;
   InheritedState& inherited_;
   node::EventLog& log_;
@@ -67,9 +79,9 @@ class PasswordHistory {
   // The end of the log when this process began to serve as a member. Earlier entries are replayed
   // in a restart, a join or a repair, and must not repeat a warning.
   std::optional<Index> replayed_until_;
-  bool was_open_ = false;  // whether anonymous clients were allowed at the last poll
-  Step step_ = Step::kIdle;
-  Instant retry_at_{};
+  bool was_open_ = false;     // whether anonymous clients were allowed at the last poll
+  bool has_removed_ = false;  // whether a write has been sent for `removing_`
+  std::set<Bytes> turned_off_;
 };
 
 }  // namespace kvcluster::frontend

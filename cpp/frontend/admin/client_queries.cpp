@@ -194,7 +194,7 @@ HandlerResult run_client_query(const CommandCall& call, AccessControl& access,
     if (!returns_status || total.is_error()) return total;
     return total == Reply::integer(0) ? Reply::error("ERR No such client") : Reply::ok();
   };
-  return query_peers(call, presence, kFirstLevel, args, finish);
+  return query_peers(presence, args, finish);
 }
 
 Reply answer_client_query(NodeView& view, ClientRegistry& registry, Args words) {

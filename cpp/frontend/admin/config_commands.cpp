@@ -143,7 +143,7 @@ HandlerResult set_on_all_nodes(const CommandCall& call, std::vector<BytesView> p
   if (call.client.transaction.active()) return forbidden_in_transaction("config|set");
   if (Reply result = set_node_settings(call.view, pairs); result.is_error()) return result;
   pairs.insert(pairs.begin(), kConfigQuery);
-  return query_peers(call, presence, kThirdLevel, pairs, [](const Reply&) { return Reply::ok(); });
+  return query_peers(presence, pairs, [](const Reply&) { return Reply::ok(); });
 }
 
 // Translates `loglevel` and `save`, and omits the pairs that set an immutable setting to its
@@ -183,7 +183,7 @@ std::vector<BytesView> requested_changes(const NodeView& view, Args pairs) {
   return result;
 }
 
-HandlerResult config_set(const CommandCall& call, const Presence& presence) {
+HandlerResult config_set(const CommandCall& call, Parts& parts) {
   if (call.args.size() == 2 || call.args.size() % 2 != 0) return wrong_arity("config|set");
   const std::vector<BytesView> pairs = requested_changes(call.view, call.args.subspan(2));
   if (pairs.empty()) return Reply::ok();
@@ -197,7 +197,7 @@ HandlerResult config_set(const CommandCall& call, const Presence& presence) {
       has_node_setting = true;
     }
   }
-  if (has_node_setting) return set_on_all_nodes(call, pairs, presence);
+  if (has_node_setting) return set_on_all_nodes(call, pairs, parts.presence);
   std::vector<Bytes> words(pairs.begin(), pairs.end());
   for (std::size_t i = 0; i < words.size(); i += 2) {
     const kv::ClusterSetting* const setting = kv::find_cluster_setting(words[i]);
@@ -206,6 +206,9 @@ HandlerResult config_set(const CommandCall& call, const Presence& presence) {
   }
   auto encoded = kv::encode_settings(std::vector<BytesView>(words.begin(), words.end()));
   if (!encoded) return Reply::error(encoded.error());
+  // This command is newer than the arguments of the node's start.
+  for (std::size_t i = 0; i < words.size(); i += 2)
+    parts.changed_arguments.erase(kv::find_cluster_setting(words[i])->name);
   return LogRequest{*std::move(encoded)};
 }
 
@@ -227,7 +230,7 @@ HandlerResult run_config(const CommandCall& call, Parts& parts) {
     if (call.args.size() < 3) return wrong_arity("config|get");
     return limited_reply(call.view, [&](kv::Meter& meter) { return config_get(call, meter); });
   }
-  if (equals_ignoring_case(call.args[1], "set")) return config_set(call, parts.presence);
+  if (equals_ignoring_case(call.args[1], "set")) return config_set(call, parts);
   if (equals_ignoring_case(call.args[1], "resetstat")) return config_reset_stats(call, parts);
   return unknown_subcommand(call.args, kConfigSubcommands);
 }

@@ -9,10 +9,9 @@
 
 namespace kvcluster::frontend {
 
-HandlerResult query_peers(const CommandCall& call, const Presence& presence, FeatureLevel since,
-                          Args words, RequestSubmitter::Transform finish) {
-  if (!presence.has_reachable_peers() || applied_level(call.view) < since)
-    return finish(kv::Reply::array({}));
+HandlerResult query_peers(const Presence& presence, Args words,
+                          RequestSubmitter::Transform finish) {
+  if (!presence.has_reachable_peers()) return finish(kv::Reply::array({}));
   Bytes body;
   for (const BytesView word : words) Encoder(body).bytes(word);
   return PeerQuery{Slice::of(std::move(body)), std::move(finish)};

@@ -1,8 +1,7 @@
 // Runs CLIENT LIST, CLIENT KILL, SLOWLOG and CONFIG SET on all reachable nodes. The caller's node
 // checks the permission, and combines the answers.
 //
-// A query is a list of words. The first is "list" or "kill", or from feature level 3 one of the
-// names below.
+// A query is a list of words. The first is "list", "kill" or one of the names below.
 #pragma once
 
 #include "frontend/handler/local_command.hpp"
@@ -13,9 +12,8 @@ inline constexpr BytesView kSlowlogQuery = "slowlog";    // then "get" and a cou
 inline constexpr BytesView kConfigQuery = "config-set";  // then names and values
 
 // Returns a result that sends `words` to the peers, and passes the array of their answers to
-// `finish`. The array is empty if the cluster is below the feature level `since`.
-[[nodiscard]] HandlerResult query_peers(const CommandCall& call, const Presence& presence,
-                                        FeatureLevel since, Args words,
+// `finish`.
+[[nodiscard]] HandlerResult query_peers(const Presence& presence, Args words,
                                         RequestSubmitter::Transform finish);
 // Sends the query to the peers, and pauses the connection until they have answered.
 void submit_peer_query(const CommandCall& call, PeerQuery query, Presence& presence);

@@ -34,7 +34,7 @@ HandlerResult slowlog_get(const CommandCall& call, Statistics& stats, Presence& 
     }
     return all.reply();
   };
-  return query_peers(call, presence, kThirdLevel,
+  return query_peers(presence,
                      std::array<BytesView, 3>{kSlowlogQuery, "get", std::to_string(limit)}, merge);
 }
 
@@ -48,13 +48,12 @@ HandlerResult slowlog_len(const CommandCall& call, Statistics& stats, Presence& 
     }
     return Reply::integer(std::min(total, limit));
   };
-  return query_peers(call, presence, kThirdLevel, std::array<BytesView, 2>{kSlowlogQuery, "len"},
-                     add_up);
+  return query_peers(presence, std::array<BytesView, 2>{kSlowlogQuery, "len"}, add_up);
 }
 
-HandlerResult slowlog_reset(const CommandCall& call, Statistics& stats, Presence& presence) {
+HandlerResult slowlog_reset(const CommandCall& /*call*/, Statistics& stats, Presence& presence) {
   stats.slow_log.clear();
-  return query_peers(call, presence, kThirdLevel, std::array<BytesView, 2>{kSlowlogQuery, "reset"},
+  return query_peers(presence, std::array<BytesView, 2>{kSlowlogQuery, "reset"},
                      [](const Reply&) { return Reply::ok(); });
 }
 

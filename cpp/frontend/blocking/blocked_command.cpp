@@ -108,8 +108,8 @@ void BlockedCommand::perform(const Action& action) {
     context_.submitter.commit(id_, mode_);
   } else if (const auto* const result = std::get_if<Finish>(&action)) {
     finish(result->reply);
-  } else if (std::holds_alternative<Abandon>(action)) {
-    abandon();
+  } else if (std::holds_alternative<Cancel>(action)) {
+    cancel();
   } else if (const auto delay_ms = std::get<Park>(action).timer_ms) {
     const Instant due = deadline_after(context_.view.now(), *delay_ms);
     context_.key_waits.set_deadline(context_.client.id, std::min(deadline_, due));
@@ -123,8 +123,8 @@ void BlockedCommand::begin_request(Mode mode, BytesView request) {
 
 // Nil would claim that the timeout has passed. The error tells kvcluster's own clients that they
 // can safely repeat the command.
-void BlockedCommand::abandon() {
-  KV_CHECK(context_.client.is_closing(), "only a closing connection may abandon its command");
+void BlockedCommand::cancel() {
+  KV_CHECK(context_.client.is_closing(), "only a closing connection may cancel its command");
   if (mutated(Mutant::kNilWithoutTimeout)) return finish(kv::Reply::nil());
   if (context_.client.understands_kv_errors && context_.pops.is_stopping())
     return finish(kv::Reply::error("LOADING this node is stopping; connect to another node"));

@@ -9,7 +9,7 @@
 //   kReading                       wake() of a write   kClaiming
 //   kReading, kClaiming, kWriting  complete()          kParked
 //   kParked                        Submit              kReading or kWriting
-//   kParked                        Finish, Abandon     kFinished
+//   kParked                        Finish, Cancel      kFinished
 //
 // A command ends only while it is parked, because a request in flight may still return data.
 #pragma once
@@ -83,8 +83,8 @@ class BlockedCommand {
     kv::Reply reply;
   };
   // Ends the command without a result. Requires: the connection is closing.
-  struct Abandon {};
-  using Action = std::variant<Park, Submit, Finish, Abandon>;
+  struct Cancel {};
+  using Action = std::variant<Park, Submit, Finish, Cancel>;
 
   // A `timeout_ms` of 0 means no timeout. A command without keys omits `args` and `request`.
   BlockedCommand(const Context& context, Mode mode, std::int64_t timeout_ms, Args args = {},
@@ -114,7 +114,7 @@ class BlockedCommand {
   void perform(const Action& action);
   // Enters the state for a request in `mode`, and encodes the request.
   void begin_request(Mode mode, BytesView request);
-  void abandon();
+  void cancel();
   void finish(const kv::Reply& reply);
 
   const Mode mode_;

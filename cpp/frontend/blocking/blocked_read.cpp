@@ -39,7 +39,7 @@ auto BlockedRead::on_event(Event event) -> Action {
     case Event::kTimeout:
       break;
   }
-  if (context_.client.is_closing()) return Abandon{};
+  if (context_.client.is_closing()) return Cancel{};
   return Finish{kv::Reply::nil()};
 }
 

@@ -35,7 +35,7 @@ class BlockedWait final : public BlockedCommand {
       poll_interval_ms_ = std::min(2 * delay_ms, kMaxPollIntervalMs);
       return Park{delay_ms};
     }
-    if (context_.client.is_closing()) return Abandon{};
+    if (context_.client.is_closing()) return Cancel{};
     return Finish{wait_.reply(copies())};
   }
   [[nodiscard]] Copies copies() const {

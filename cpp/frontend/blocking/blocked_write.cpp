@@ -74,7 +74,7 @@ auto BlockedWrite::on_event(Event event) -> Action {
     case Event::kTimeout:
       break;
   }
-  if (context_.client.is_closing()) return Abandon{};
+  if (context_.client.is_closing()) return Cancel{};
   // A nil reply requires that the keys were observed empty at some point during the wait.
   return empty_at_ ? Finish{kv::Reply::nil()} : propose();
 }
@@ -85,7 +85,7 @@ auto BlockedWrite::propose_if_ready() -> Action {
   if (state == nullptr || state->applied() < empty_at_.value_or(Index{})) return Park{};
   if (is_pop_ && context_.pops.is_stopping()) {
     context_.client.close(CloseReason::kNodeStopping);
-    return Abandon{};  // the client repeats the command on another node
+    return Cancel{};  // the client repeats the command on another node
   }
   const auto probe =
       kv::ProbeResult::from_reply(state->try_read(probe_, {}, view.options().limits).value());

@@ -72,9 +72,9 @@ void Clients::evict_to_fit(std::uint64_t id, const kv::Reply& reply) {
   evict_largest();
 }
 
-void Clients::release_abandoned(AbandonedRequests::iterator requests) {
-  parts_.abandoned_request_bytes -= requests->second.bytes;
-  abandoned_.erase(requests);
+void Clients::release_orphaned(OrphanedRequests::iterator requests) {
+  parts_.orphaned_request_bytes -= requests->second.bytes;
+  orphaned_.erase(requests);
 }
 
 ConnectedClient* Clients::oldest_unauthenticated() {

@@ -5,6 +5,7 @@
 
 #include "base/mutant.hpp"
 #include "frontend/commands/local_commands.hpp"
+#include "frontend/reports/setting_checks.hpp"
 
 namespace kvcluster::frontend {
 namespace {
@@ -25,7 +26,8 @@ Clients::Clients(NodeView& view, node::EventLog& log, ClientIds ids)
     : view_(view),
       parts_(view, kPartsCallbacks, ids),
       log_(log),
-      passwords_(view, parts_.batch, parts_.access, parts_.inherited, log) {
+      passwords_(view, parts_.batch, parts_.access, parts_.inherited, log),
+      arguments_(parts_, log) {
   parts_.access_log.on_denial = [this](Instant now, const DeniedAccess& denied,
                                        std::uint64_t connection) {
     log_.access_denied(now, find(connection)->address, denied);
@@ -137,8 +139,8 @@ void Clients::close(ConnectedClient& client) {
   if (client.connection.client().subscribed.memory_bytes >= kv::kLongWorkBytes)
     view_.progress().announce_busy();
   if (const std::size_t in_flight = client.connection.in_flight_bytes(); in_flight > 0) {
-    abandoned_[id] = {in_flight, view_.now() + view_.options().request_timeout};
-    parts_.abandoned_request_bytes += in_flight;
+    orphaned_[id] = {in_flight, view_.now() + view_.options().request_timeout};
+    parts_.orphaned_request_bytes += in_flight;
   }
   by_address_.remove(id, client.address);
   by_id_.erase(id);
@@ -164,14 +166,15 @@ std::vector<replica::Outgoing> Clients::poll(Instant now) {
   closed_before_poll_ = std::exchange(closed_since_poll_, {});
   parts_.stats.replies_at = now;
   if (now >= next_handshake_check_) close_expired_handshakes(now);
-  for (auto next = abandoned_.begin(); next != abandoned_.end();) {
-    if (const auto requests = next++; requests->second.deadline <= now) release_abandoned(requests);
+  for (auto next = orphaned_.begin(); next != orphaned_.end();) {
+    if (const auto requests = next++; requests->second.deadline <= now) release_orphaned(requests);
   }
   resume_paused(now);
   outages_.poll(now);
   waiting_.poll(now);
   parts_.pops.poll(now);
   passwords_.poll(now);
+  arguments_.poll(now);
   rdb_transfers_.poll(now);
   if (now < parts_.presence.next_poll()) return {};
   close_killed();  // by a peer's query
@@ -185,6 +188,7 @@ Instant Clients::next_poll() const {
   if (!closed_since_poll_.empty() || !closed_before_poll_.empty()) return Instant{};
   return std::min({next_handshake_check_, waiting_.next_poll(), parts_.pops.next_poll(),
                    parts_.presence.next_poll(), rdb_transfers_.next_poll(), passwords_.next_poll(),
+                   arguments_.next_poll(),
                    paused_.empty() ? Instant::max() : paused_.begin()->first});
 }
 
@@ -229,16 +233,22 @@ void Clients::options_changed() {
 
 // --- node::Clients ---
 
+std::optional<kv::QuotaSettings> Clients::quota_of(NodeId member) const {
+  return peer_quota(parts_, member);
+}
+
 void Clients::complete(replica::Completion&& completion) {
   const std::uint64_t id = connection_of(completion.id);
-  if (completion.id == PasswordHistory::kRequestId) return passwords_.complete(completion);
+  if (completion.id == PasswordHistory::kRequestId) return passwords_.writes().complete(completion);
+  if (completion.id == ChangedArguments::kRequestId)
+    return arguments_.writes().complete(completion);
   if (id == 0) return parts_.pops.complete(completion);
   if (completion.outcome != replica::Completion::Outcome::kReplied)
     outages_.on_request_failed(completion.outcome, client_wait(id));
   evict_to_fit(id, completion.reply);
   ConnectedClient* const client = find(id);
   if (client == nullptr) {
-    if (const auto found = abandoned_.find(id); found != abandoned_.end()) release_abandoned(found);
+    if (const auto found = orphaned_.find(id); found != orphaned_.end()) release_orphaned(found);
     return;
   }
   client->socket->schedule_flush();
@@ -301,6 +311,8 @@ bool Clients::stop_reading() {
   };
   if (in_grace && (parts_.pops.size() > 0 || std::ranges::any_of(clients_, is_popping)))
     return true;
+  // Closing a connection would confirm its pop, although the worker can no longer record the job.
+  if (view_.now() >= drain_->deadline) outages_.return_pops(PopLedger::Scope::kAll);
   std::vector<std::uint64_t> deferred;
   for (std::size_t count = std::min(drain_->batch_size, remaining.size()); count > 0; --count) {
     ConnectedClient* const client = find(remaining.back());
@@ -326,7 +338,8 @@ std::size_t Clients::pending_replies() const {
 
 void Clients::close_all() {
   parts_.pops.forget_request();
-  passwords_.forget_request();
+  passwords_.writes().forget_request();
+  arguments_.writes().forget_request();
   for (const auto& [id, client] : clients_) client->socket->close_after_flush();
 }
 

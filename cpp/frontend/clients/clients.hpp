@@ -24,6 +24,7 @@
 #include <vector>
 
 #include "frontend/acl/password_history.hpp"
+#include "frontend/admin/changed_arguments.hpp"
 #include "frontend/clients/client_log.hpp"
 #include "frontend/clients/connections_by_address.hpp"
 #include "frontend/clients/outage_handler.hpp"
@@ -83,6 +84,10 @@ class Clients final : public node::Clients, ClientHost {
   [[nodiscard]] bool has_tracking_clients() const override {
     return parts_.listeners.watches.has_tracking();
   }
+  [[nodiscard]] std::optional<kv::QuotaSettings> quota_of(NodeId member) const override;
+  [[nodiscard]] bool is_quota_changing() const override {
+    return !parts_.changed_arguments.empty();
+  }
   void on_entries_applied() override { waiting_.on_entries_applied(); }
   [[nodiscard]] bool has_blocked_clients() const override { return !parts_.key_waits.empty(); }
   void notify(const node::AppliedEvents& events) override;
@@ -91,6 +96,7 @@ class Clients final : public node::Clients, ClientHost {
   void close_all() override;
 
   [[nodiscard]] PasswordHistory& passwords() { return passwords_; }
+  [[nodiscard]] ChangedArguments& arguments() { return arguments_; }
   [[nodiscard]] Presence& presence() { return parts_.presence; }
   [[nodiscard]] const MemoryShare::Total& memory_total() const { return parts_.registry.memory(); }
   [[nodiscard]] const Parts& parts() const { return parts_; }
@@ -116,11 +122,11 @@ class Clients final : public node::Clients, ClientHost {
 
   // The requests that a closed connection had in flight. They count as client memory until the
   // first of them completes. The node may discard them silently, so they also have a deadline.
-  struct Abandoned {
+  struct Orphaned {
     std::size_t bytes = 0;
     Instant deadline;
   };
-  using AbandonedRequests = std::map<std::uint64_t, Abandoned>;  // by connection
+  using OrphanedRequests = std::map<std::uint64_t, Orphaned>;  // by connection
 
   // ClientHost
   [[nodiscard]] ConnectedClient* find(std::uint64_t id) override;
@@ -135,7 +141,7 @@ class Clients final : public node::Clients, ClientHost {
   [[nodiscard]] bool is_over_memory_limit();
   void evict_largest();
   void evict_to_fit(std::uint64_t id, const kv::Reply& reply);
-  void release_abandoned(AbandonedRequests::iterator requests);
+  void release_orphaned(OrphanedRequests::iterator requests);
   [[nodiscard]] ConnectedClient* oldest_unauthenticated();
   void close_expired_handshakes(Instant now);
 
@@ -143,6 +149,7 @@ class Clients final : public node::Clients, ClientHost {
   Parts parts_;
   ClientLog log_;
   PasswordHistory passwords_;
+  ChangedArguments arguments_;
   WaitingClients waiting_{*this, parts_};
   RdbTransfers rdb_transfers_{*this, view_, parts_.stats.limit_hits};
   Subscribers subscribers_{
@@ -153,7 +160,7 @@ class Clients final : public node::Clients, ClientHost {
   std::map<std::uint64_t, std::unique_ptr<ConnectedClient>> clients_;
   absl::flat_hash_map<std::uint64_t, ConnectedClient*> by_id_;  // a faster index of clients_
   ConnectionsByAddress by_address_;
-  AbandonedRequests abandoned_;
+  OrphanedRequests orphaned_;
   std::uint64_t lru_clock_ = 0;
   std::uint64_t oversized_client_ = 0;          // caches the search in is_over_memory_limit()
   std::vector<std::uint64_t> unauthenticated_;  // oldest first; may contain outdated IDs

@@ -35,6 +35,8 @@ struct ConnectedClient {
   Flow flow = Flow::kReading;
   // Since when some input has been waiting to be parsed.
   Instant throttled_since = Instant::max();
+  Instant last_input_at = connection.client().connected_at;
+  bool awaits_hang_up = false;    // see OutageHandler::await_hang_up()
   bool resume_scheduled = false;  // input is paused until Clients::poll() resumes it
   bool has_new_messages = false;  // since the output limit was last checked
   bool was_blocked = false;       // blocked on a key, as of the last after_progress()

@@ -2,7 +2,9 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <chrono>
+#include <utility>
 #include <vector>
 
 #include "base/check.hpp"
@@ -15,6 +17,12 @@ constexpr Duration kClosingInterval = std::chrono::milliseconds(100);
 // After a long absence, a node needs a few round trips to learn the outcome of its writes. If it
 // needs longer than the shortest such absence, its clients are better served by another node.
 constexpr Duration kMaxDrainTime = std::chrono::seconds(2);
+
+// Linux retransmits at least this often, so input that an outage has delayed arrives within it.
+constexpr Duration kMaxRetransmissionTimeout = std::chrono::minutes(2);
+// The wait for a hang-up is two round trips, plus a margin for a busy client machine.
+constexpr Duration kHangUpMargin = std::chrono::milliseconds(10);
+constexpr Duration kMaxHangUpWait = std::chrono::milliseconds(200);
 
 bool has_abandoned_input(const NodeView& view, const ConnectedClient& client,
                          Instant pending_since) {
@@ -115,6 +123,7 @@ void OutageHandler::on_accepted(ConnectedClient& client) {
   const replica::ServiceState& service = view_.service();
   if (service.outage_ended_at() == Instant::min()) return;
   const Instant opened_at = view_.now() - client.socket->age();
+  client.last_input_at = opened_at;
   bool is_abandoned = has_abandoned_input(view_, client, opened_at);
   if (mutated(Mutant::kUnreadInputRuns)) is_abandoned = false;
   if (!is_abandoned && opened_at > service.long_absence_ended_at()) return;
@@ -126,8 +135,36 @@ void OutageHandler::on_accepted(ConnectedClient& client) {
 void OutageHandler::on_input(ConnectedClient& client) {
   KV_CHECK(handled_outage_ >= view_.service().outage_ended_at(),
            "the end of an outage must be handled before any input");
-  if (has_abandoned_input(view_, client, client.throttled_since))
-    client.connection.close(CloseReason::kHangUpInOutage);
+  const bool has_waited =
+      !client.connection.client().is_paused() && std::exchange(client.awaits_hang_up, false);
+  if ((has_waited && client.socket->has_hung_up()) ||
+      has_abandoned_input(view_, client, client.throttled_since))
+    return client.connection.close(CloseReason::kHangUpInOutage);
+  await_hang_up(client);
+}
+
+// The client's kernel may retransmit a write long after the peers' links have recovered. It sends
+// the hang-up behind that write only once the write is acknowledged.
+void OutageHandler::await_hang_up(ConnectedClient& client) {
+  if (mutated(Mutant::kRetransmittedInputRuns)) return;
+  if (mutated(Mutant::kUnreadInputRuns)) {
+    if (client.socket->has_hung_up()) return;
+  }
+  const replica::ServiceState& service = view_.service();
+  const Instant now = view_.now();
+  const Instant last_input = std::exchange(client.last_input_at, now);
+  const bool may_be_old =
+      now - last_input >= service.limits.max_contact_gap &&
+      service.may_have_been_cut_off(std::max(last_input, now - kMaxRetransmissionTimeout), now);
+  if (may_be_old && client.socket->acknowledge_input() > Duration::zero()) {
+    client.connection.pause_at_next_write([this, &client] {
+      const Duration wait = 2 * client.socket->acknowledge_input() + kHangUpMargin;
+      client.connection.pause_until(view_.now() + std::min(wait, kMaxHangUpWait));
+      client.awaits_hang_up = true;
+    });
+  } else if (client.connection.is_between_pipelines()) {
+    client.connection.pause_at_next_write(nullptr);  // the client has outlasted the outage
+  }
 }
 
 void OutageHandler::on_closed(const ConnectedClient& client) {
@@ -159,7 +196,8 @@ void OutageHandler::return_pops(PopLedger::Scope scope) {
   if (mutated(Mutant::kOutageConfirmsPop)) return;
   if (!parts_.pops.return_pops(scope)) return;
   for_each_client([](ConnectedClient& client) {
-    if (client.connection.has_returned_pop()) client.connection.abandon(CloseReason::kPopReturned);
+    if (client.connection.has_returned_pop())
+      client.connection.fail_writes(CloseReason::kPopReturned);
   });
 }
 

@@ -2,7 +2,9 @@
 // restart. It acts on the node's replica::ServiceState:
 //
 //   state                     action
-//   an outage has ended       ignores the remaining input of the clients that have hung up
+//   an outage has ended       ignores the remaining input of the clients that have hung up, and
+//   holds
+//                             the next write of an idle connection until a hang-up could follow it
 //   a long absence has ended  answers the committed writes of the old connections, closes those
 //                             connections, and returns the unconfirmed pops
 //   no leader for 5 seconds   closes the subscribers and watchers
@@ -42,12 +44,14 @@ class OutageHandler {
   void on_closed(const ConnectedClient& client);
   // A request has failed. `wait` describes its client.
   void on_request_failed(replica::Completion::Outcome outcome, replica::ClientWait wait);
+  // Returns unconfirmed pops to their queues, and closes their connections.
+  void return_pops(PopLedger::Scope scope);
 
  private:
   void for_each_client(absl::FunctionRef<void(ConnectedClient&)> action);
   void act_as_restarted();
+  void await_hang_up(ConnectedClient& client);
   void report_dropped_write();
-  void return_pops(PopLedger::Scope scope);
   void close_redis_clients(Instant now);
 
   ClientHost& host_;

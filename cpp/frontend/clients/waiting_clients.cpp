@@ -152,9 +152,9 @@ void WaitingClients::check_waits() {
 
 // --- watchers ---
 
-// Changes that a slow client has not read yet stay in the replica::ChangeRing.
+// Changes that a slow client has not read yet stay in the node::ChangeRing.
 void WaitingClients::push_changes(bool notify_progress) {
-  const replica::ChangeRing* const ring = parts_.view.changes();
+  const node::ChangeRing* const ring = parts_.view.changes();
   if (ring == nullptr) return;
   bool caught_up = true;
   std::size_t budget = kWatchBudget;

@@ -67,7 +67,7 @@ void submit_data_command(const CommandCall& call, Blocker& blocker, Listeners& l
   const auto info = kv::encode_blocking_request(args, call.options.limits, buffer,
                                                 caller_of(call.view, listeners, call.client));
   if (!info) {
-    call.batch.abandon();
+    call.batch.cancel();
     close_if_http(call);
     if (info.error().code == ErrorCode::kInvalidArgument) call.recorder.mark_executed();
     return call.send(kv::Reply::error(info.error()));
@@ -75,15 +75,15 @@ void submit_data_command(const CommandCall& call, Blocker& blocker, Listeners& l
   const Mode mode = mode_of(call.client, *info);
   const std::uint16_t slot = redirect_slot(call.view, info->key);
   if (const auto error = mode == Mode::kLocalRead ? std::nullopt : leader_error(call.view)) {
-    call.batch.abandon();
+    call.batch.cancel();
     return call.send_error(*error);
   }
   if (lacks_level(call.view, *info)) {
-    call.batch.abandon();
+    call.batch.cancel();
     return reject_for_level(call, *info);
   }
   if (mistakes_follower_for_primary(call, *info)) {
-    call.batch.abandon();
+    call.batch.cancel();
     return call.send_error(fmt::format("MOVED {} {}", slot, call.view.leader_client_address()));
   }
   if (call.client.tracking_enabled) {
@@ -92,7 +92,7 @@ void submit_data_command(const CommandCall& call, Blocker& blocker, Listeners& l
   }
   if (info->block_ms) {
     Bytes request = buffer.substr(begin);
-    call.batch.abandon();
+    call.batch.cancel();
     if (info->is_write) return blocker.start<BlockedWrite>(args, std::move(request), *info);
     return blocker.start<BlockedRead>(args, std::move(request), *info, mode);
   }

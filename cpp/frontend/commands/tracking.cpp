@@ -193,7 +193,7 @@ bool push_invalidations(const PushBatch& batch, KeyWatch& watch, const Blocker& 
       watch.cursor = {.next = tracked.fence_revision.next()};
       continue;
     }
-    const replica::ChangeRing::Cursor before = watch.cursor;
+    const node::ChangeRing::Cursor before = watch.cursor;
     changed.clear();
     const auto revision = batch.ring.read(watch.cursor, [&](const kv::Change& change) {
       batch.budget -= std::min<std::size_t>(batch.budget, 1);

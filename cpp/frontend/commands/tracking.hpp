@@ -39,7 +39,7 @@ struct PushBatch {
   LimitHits& limit_hits;
   const ClientState& client;
   const ReplyQueue& queue;
-  const replica::ChangeRing& ring;
+  const node::ChangeRing& ring;
   Bytes& out;
   std::size_t max_output;
   std::size_t& budget;  // remaining work; a small change costs 1

@@ -104,7 +104,7 @@ Status start_tracking(const CommandCall& call, ClientRegistry& registry, Listene
   if (!is_broadcast && !tracking.prefixes.empty())
     return invalid_argument("ERR PREFIX option requires BCAST mode to be enabled");
   if (is_broadcast && tracking.prefixes.empty()) tracking.prefixes.emplace();
-  const replica::ChangeRing* const ring = call.view.changes();
+  const node::ChangeRing* const ring = call.view.changes();
   if (ring == nullptr) return invalid_argument("TRYAGAIN this node's state is being repaired");
   listeners.watches.track(call.client.id, ring->last().next(), std::move(tracking));
   return {};

@@ -121,7 +121,7 @@ void run_exec(const CommandCall& call, Listeners& listeners) {
                  : kv::encode_transaction(transaction.watched(), transaction.encoded_commands(),
                                           limits, buffer);
   if (!info) {
-    call.batch.abandon();
+    call.batch.cancel();
     const bool is_limit = info.error().code == ErrorCode::kLimitExceeded;
     return call.send_error(
         (is_limit ? "EXECABORT Transaction discarded because of: " : "") + info.error().context,

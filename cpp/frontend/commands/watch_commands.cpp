@@ -22,7 +22,7 @@ void run_kv_watch(const CommandCall& call, Listeners& listeners) {
   }
   const BytesView prefix = call.args[1];
   if (const auto error = not_serving_error(call.view)) return call.send_error(*error);
-  const replica::ChangeRing* const ring = call.view.changes();
+  const node::ChangeRing* const ring = call.view.changes();
   if (ring == nullptr) return call.send_error("TRYAGAIN this node's state is being repaired");
   KeyWatches& watches = listeners.watches;
   if (watches.has(call.client.id, prefix)) {

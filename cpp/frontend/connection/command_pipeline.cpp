@@ -53,18 +53,22 @@ CommandPipeline::CommandPipeline(Parts& parts, ClientState& client, ReplyQueue& 
       login_(login),
       parser_(limits_before_auth(options_.client_limits)) {}
 
+bool CommandPipeline::is_between_pipelines() const {
+  return !has_input_left_ && parser_.is_between_commands() && !client_.transaction.active() &&
+         queue_.empty() && queue_.output_bytes() == 0;
+}
+
 std::size_t CommandPipeline::feed(BytesView input) {
-  if (!has_input_left_ && parser_.is_between_commands() && !client_.transaction.active() &&
-      queue_.empty() && queue_.output_bytes() == 0) {
-    submitter_.begin_pipeline();
-  }
+  if (is_between_pipelines()) submitter_.begin_pipeline();
   if (input.size() + client_.transaction.request_bytes() >= kv::kLongWorkBytes) {
     parts_.view.progress().announce_busy();
   }
   client_.last_used = parts_.view.now();
   flow_.pause_if_overloaded(input.size());
+  is_caught_up_ = catch_up_.succeeded() && input.size() == awaited_bytes_;
   std::size_t used = 0;
   while (!flow_.is_paused()) {
+    if (!catch_up_.succeeded()) awaited_bytes_ = input.size() - used;
     const std::size_t submitted = submitter_.request_bytes();
     update_parser_limits();
     const auto outcome = parser_.parse(input.substr(used));
@@ -101,6 +105,8 @@ bool CommandPipeline::admit_and_record(Args args) {
   const kv::Command* command = local;
   if (command == nullptr) command = kv::find_data_command(args[0]);
   if (equals_ignoring_case(args[0].substr(0, 3), "kv.")) client_.understands_kv_errors = true;
+  is_caught_up_ &= local != nullptr && local->name.ends_with("subscribe");
+  if (is_caught_up_) catch_up_.reuse();
   const auto attribution = recorder_.attribute_errors_to(args);
   recorder_.begin_command(command, args);
   submitter_.begin_command(command);

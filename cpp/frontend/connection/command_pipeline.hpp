@@ -18,6 +18,8 @@ class CommandPipeline {
 
   // See Connection::feed().
   [[nodiscard]] std::size_t feed(BytesView input);
+  // Returns true if all input has been answered.
+  [[nodiscard]] bool is_between_pipelines() const;
   [[nodiscard]] std::size_t memory_bytes() const { return parser_.memory_bytes(); }
 
  private:
@@ -40,7 +42,9 @@ class CommandPipeline {
   FlowControl& flow_;
   Login& login_;
   wire::RespParser parser_;
-  std::size_t parser_limit_ = 0;  // the parser's max_request_bytes, or 0 before AUTH
+  std::size_t parser_limit_ = 0;   // the parser's max_request_bytes, or 0 before AUTH
+  std::size_t awaited_bytes_ = 0;  // the unparsed input when the last CatchUp began
+  bool is_caught_up_ = false;      // that CatchUp also serves the next subscription command
   bool has_input_left_ = false;
 };
 

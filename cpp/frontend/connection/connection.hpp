@@ -7,8 +7,10 @@
 // Thread-safety: none.
 #pragma once
 
+#include <algorithm>
 #include <functional>
 #include <string>
+#include <utility>
 
 #include "frontend/connection/command_pipeline.hpp"
 
@@ -34,9 +36,14 @@ class Connection {
   void on_output();
   // Called at ClientState::paused_until.
   void on_pause_end() { flow_.on_timer(); }
+  void pause_until(Instant time) { client_.paused_until = std::max(client_.paused_until, time); }
+  void pause_at_next_write(std::function<void()> pause) {
+    flow_.pause_at_next_write(std::move(pause));
+  }
+  [[nodiscard]] bool is_between_pipelines() const { return pipeline_.is_between_pipelines(); }
   void on_users_changed() { login_.on_users_changed(); }
   // See Watcher::push_changes().
-  bool push_changes(const replica::ChangeRing& ring, std::size_t max_bytes, std::size_t& budget,
+  bool push_changes(const node::ChangeRing& ring, std::size_t max_bytes, std::size_t& budget,
                     bool notify_progress) {
     return watcher_.push_changes(ring, max_bytes, budget, notify_progress);
   }
@@ -45,8 +52,8 @@ class Connection {
   // Clients closes the socket once is_finished(), and calls on_closed() when the socket has gone.
   void close(CloseReason reason);
   // Like close(), but the pending writes are dropped if possible, and none of them succeeds.
-  void abandon(CloseReason reason) { end(Ending::kAbandoned, reason); }
-  // Like abandon(), but discards the pending replies instead of waiting for them.
+  void fail_writes(CloseReason reason) { end(Ending::kWritesFailed, reason); }
+  // Like fail_writes(), but discards the pending replies instead of waiting for them.
   void abort(CloseReason reason);
   // Like close(), but the pending writes are dropped if possible. Replies are sent until a request
   // fails. A blocking pop gets no reply if its element can be returned.
@@ -78,7 +85,7 @@ class Connection {
 
  private:
   // Each value discards more replies than the previous one.
-  enum class Ending : std::uint8_t { kNone, kDrained, kAbandoned, kAborted };
+  enum class Ending : std::uint8_t { kNone, kDrained, kWritesFailed, kAborted };
 
   void end(Ending ending, CloseReason reason);
   void deliver(replica::Completion&& completion);

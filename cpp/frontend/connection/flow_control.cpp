@@ -75,8 +75,8 @@ std::size_t FlowControl::reply_limit() const {
 
 void FlowControl::pause_if_overloaded(std::size_t input_bytes) {
   constexpr auto kPause = std::chrono::milliseconds(10);
-  const std::size_t abandoned = parts_.abandoned_request_bytes;
-  if (abandoned == 0 || abandoned <= client_bytes_) return;
+  const std::size_t orphaned = parts_.orphaned_request_bytes;
+  if (orphaned == 0 || orphaned <= client_bytes_) return;
   const std::size_t bytes =
       input_bytes + client_.transaction.request_bytes() + submitter_.memory_bytes();
   if (bytes <= kMinWindowBytes) return;
@@ -91,9 +91,14 @@ void FlowControl::yield_if_over_time_budget() {
   client_.paused_until = std::max(client_.paused_until, now + kPause);
 }
 
-bool FlowControl::admit_after_absence(const CommandCall& call) {
-  if (counts_as_write(call, parts_.listeners)) client_.close(CloseReason::kLongAbsence);
-  return !client_.is_closing();
+bool FlowControl::admit_after_outage(const CommandCall& call) {
+  if (!counts_as_write(call, parts_.listeners)) return true;
+  if (closes_at_next_write_) {
+    client_.close(CloseReason::kLongAbsence);
+  } else {
+    std::exchange(pause_at_next_write_, nullptr)();
+  }
+  return false;
 }
 
 bool FlowControl::apply_client_pause(const CommandCall& call) {

@@ -2,9 +2,12 @@
 // in the input, and Clients feeds them again when the reason has passed.
 //
 // Two other limits apply after a command has been submitted. The replica delays requests whose
-// replies may be large (replica/reads/pipeline_window.hpp). Clients disconnects the largest clients
-// when the client memory is full (clients/client_eviction.cpp).
+// replies may be large (replica/ordering/pipeline_window.hpp). Clients disconnects the largest
+// clients when the client memory is full (clients/client_eviction.cpp).
 #pragma once
+
+#include <functional>
+#include <utility>
 
 #include "frontend/blocking/blocker.hpp"
 #include "frontend/commands/local_commands.hpp"
@@ -19,13 +22,14 @@ enum class Pause : std::uint8_t {
   kBlockingCommand,
   // The connection closes after its last reply. CloseReason lists the causes.
   kClosing,
-  // ClientState::paused_until has not been reached. Five events set that time:
+  // ClientState::paused_until has not been reached. Six events set that time:
   // - A wrong password pauses for 1 s, which slows down guessing.
   // - CLIENT PAUSE delays a command, which is checked again every 20 ms.
   // - Commands without a request have used the event loop for 2 ms. Other clients then get 1 ms.
   // - The requests of closed connections fill the client memory, and evictions cannot free them.
   //   A connection with more than 16 KiB of input and requests is checked again every 10 ms.
   // - A node that cannot serve delays the close of a new connection (kUnavailableGrace).
+  // - The first write after an outage waits for a hang-up that may follow it (OutageHandler).
   kTimer,
   // The reply to a blocking pop has not been written, so its element may still be returned.
   kUnsentPop,
@@ -72,13 +76,15 @@ class FlowControl {
 
   // The connection has outlasted a long absence of this node, so any write on it may be outdated.
   void close_at_next_write() { closes_at_next_write_ = true; }
-  // Returns false if the command has closed the connection, and must not run.
+  // The next write waits, and is parsed again. `pause` is called once, and must start a pause.
+  void pause_at_next_write(std::function<void()> pause) { pause_at_next_write_ = std::move(pause); }
+  // Returns false if the command must wait, or has closed the connection.
   [[nodiscard]] bool admit(const CommandCall& call) {
-    return !closes_at_next_write_ || admit_after_absence(call);
+    return !(closes_at_next_write_ || pause_at_next_write_) || admit_after_outage(call);
   }
 
  private:
-  [[nodiscard]] bool admit_after_absence(const CommandCall& call);
+  [[nodiscard]] bool admit_after_outage(const CommandCall& call);
   [[nodiscard]] std::size_t reply_limit() const;
   [[nodiscard]] bool is_window_full() const;
 
@@ -91,6 +97,7 @@ class FlowControl {
   const RequestSubmitter& submitter_;
   const Blocker& blocker_;
   bool closes_at_next_write_ = false;
+  std::function<void()> pause_at_next_write_;
 };
 
 }  // namespace kvcluster::frontend

@@ -69,7 +69,10 @@ void Login::revoke() {
     return log_in_as_default(parts_.access, client_, queue_);
   }
   client_.first_reply = queue_.next_number();
-  blocker_.unblock(kv::Users::changed_error());
+  // A repair starts from an empty state, which lacks the users that the cluster still has.
+  blocker_.unblock(parts_.view.phase() == node::Phase::kRepairing
+                       ? kv::Reply::error("TRYAGAIN this node is being repaired. Use another node.")
+                       : kv::Users::changed_error());
   client_.close(CloseReason::kAccessRevoked);
 }
 

@@ -70,8 +70,8 @@ void append_unwatch(BytesView prefix, Index next, BytesView text, Bytes& out) {
 
 }  // namespace
 
-bool Watcher::push_changes(const replica::ChangeRing& ring, std::size_t max_bytes,
-                           std::size_t& budget, bool notify_progress) {
+bool Watcher::push_changes(const node::ChangeRing& ring, std::size_t max_bytes, std::size_t& budget,
+                           bool notify_progress) {
   std::vector<KeyWatch>& watches = watches_.of(client_.id);
   if (client_.is_closing()) watches.clear();
   Bytes& out = queue_.between_replies();
@@ -108,7 +108,7 @@ bool Watcher::push_changes(const replica::ChangeRing& ring, std::size_t max_byte
 }
 
 void Watcher::push_invalidations_through(Index revision, std::uint64_t reply) {
-  const replica::ChangeRing* const ring = view_.changes();
+  const node::ChangeRing* const ring = view_.changes();
   if (ring == nullptr || queue_.first_unsent() < reply) return;
   if (const auto reason = client_.close_reason()) {
     // The tracking has ended, but the client does not know that before the connection closes.

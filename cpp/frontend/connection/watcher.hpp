@@ -28,7 +28,7 @@ class Watcher {
 
   // Sends up to about `max_bytes` and subtracts the work from `budget`. `notify_progress` adds
   // progress notifications. Returns false if changes may remain.
-  bool push_changes(const replica::ChangeRing& ring, std::size_t max_bytes, std::size_t& budget,
+  bool push_changes(const node::ChangeRing& ring, std::size_t max_bytes, std::size_t& budget,
                     bool notify_progress);
   // Sends the invalidations up to `revision` without waiting for the replies from number `reply`
   // on. Does nothing while an earlier reply is pending. Requires: tracking is enabled, and those

@@ -5,6 +5,7 @@
 // such as INFO read all parts through a const reference.
 #pragma once
 
+#include <set>
 #include <vector>
 
 #include "frontend/acl/access_control.hpp"
@@ -43,6 +44,7 @@ struct Parts {
   AccessControl access{view.options(), callbacks.all_commands()};
   AccessLog access_log{view, registry, stats.counters};
   InheritedState inherited;
+  std::set<BytesView> changed_arguments;  // see ChangedArguments
   KeyWaits key_waits;
   PopLedger pops{view, batch};
   Listeners listeners;
@@ -50,7 +52,7 @@ struct Parts {
       view, listeners.subscriptions.counts(),
       [this](BytesView body) { return callbacks.answer_peer_query(*this, body); },
       [this](const NodeStatus& status) { return callbacks.member_report(*this, status); }};
-  std::size_t abandoned_request_bytes = 0;  // in flight for connections that have closed
+  std::size_t orphaned_request_bytes = 0;  // in flight for connections that have closed
 };
 
 }  // namespace kvcluster::frontend

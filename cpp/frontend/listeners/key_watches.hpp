@@ -1,5 +1,5 @@
 // The KV.WATCH and CLIENT TRACKING state of all connections, and their cursors in the buffer of
-// recent changes (replica::ChangeRing). The revision of a change is the index of the log entry that
+// recent changes (node::ChangeRing). The revision of a change is the index of the log entry that
 // made it.
 #pragma once
 
@@ -16,7 +16,7 @@
 #include "base/bytes.hpp"
 #include "base/ids.hpp"
 #include "kv/reply.hpp"
-#include "replica/change_ring.hpp"
+#include "node/change_ring.hpp"
 
 namespace kvcluster::frontend {
 
@@ -85,7 +85,7 @@ struct TrackedKeys {
 
 struct KeyWatch {
   Bytes prefix;
-  replica::ChangeRing::Cursor cursor;
+  node::ChangeRing::Cursor cursor;
   Index reported;                          // the last revision reported to the client
   std::unique_ptr<TrackedKeys> tracked{};  // if set, `prefix` is unused
   kv::Database database = 0;

@@ -163,9 +163,7 @@ std::uint64_t Presence::send(NodeId to, Peer& peer, Kind kind, Slice body) {
 
 Slice Presence::heartbeat_body() const {
   const NodeStatus status = view_.status();
-  Bytes body = std::to_string(status.core.durable_index.value());
-  if (applied_level(view_) >= kSecondLevel) body += ' ' + reporter_(status);
-  return Slice::of(std::move(body));
+  return Slice::of(std::to_string(status.core.durable_index.value()) + ' ' + reporter_(status));
 }
 
 void Presence::send_heartbeats() {

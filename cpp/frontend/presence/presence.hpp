@@ -43,7 +43,7 @@ class Presence {
   static constexpr std::size_t kMaxReportBytes = 64U << 10U;
   static constexpr std::size_t kRoundTripSamples = 8;
 
-  // Returns the report that heartbeats carry from feature level 2 (reports/member_report.hpp).
+  // Returns the report that heartbeats carry (reports/member_report.hpp).
   using Reporter = std::function<Bytes(const NodeStatus&)>;
   // Runs the query of a peer.
   using QueryHandler = std::function<kv::Reply(BytesView body)>;

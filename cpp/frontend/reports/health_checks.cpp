@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "frontend/reports/latency_check.hpp"
+#include "frontend/reports/member_report.hpp"
 #include "frontend/reports/setting_checks.hpp"
 #include "frontend/reports/status_json.hpp"
 #include "kv/state/cluster_settings.hpp"
@@ -21,6 +22,7 @@ using CheckScope = HealthCheck::Scope;
 
 // A hung member stays connected, so silence counts as down. A busy member pauses for less time.
 constexpr std::chrono::seconds kMaxMemberSilence{3};
+constexpr std::chrono::seconds kMaxStall{10};  // writes time out after this time by default
 constexpr std::uint64_t kQuotaWarningPercent = 80;
 constexpr std::uint64_t kMinDiskHeadroomBytes = 512U << 20U;
 constexpr std::chrono::hours kMaxBackupAge{26};         // a daily backup that may take two hours
@@ -34,6 +36,45 @@ std::optional<Problem> node_not_ready(const MetricSource& source) {
   return Problem{
       fmt::format("Node {} does not serve clients ({}).", source.status.id.value(), *reason),
       source.parts.view.leader() == kNoNode || !node::accepts_commands(source.status.phase)};
+}
+
+bool is_leading(const MetricSource& source) {
+  return source.status.core.leader == source.status.id;
+}
+
+MemberReport leader_report(const MetricSource& source) {
+  return peer_report(source.parts, source.status.core.leader).value_or(MemberReport{});
+}
+
+std::optional<Problem> problem_of_leader(const MetricSource& source, const std::string& name) {
+  const MemberReport report = leader_report(source);
+  const auto found = report.problems.find(name);
+  return found == report.problems.end() ? std::nullopt : std::optional(found->second);
+}
+
+// A follower cannot distinguish a stalled log from its own lag.
+std::optional<Problem> cannot_commit(const MetricSource& source) {
+  if (!is_leading(source)) return problem_of_leader(source, "cannot_commit");
+  if (source.parts.view.service().commit_stall.length() < kMaxStall) return std::nullopt;
+  const bool is_logged = source.status.core.commit_index < source.status.core.last_log.index;
+  return Problem{
+      fmt::format("No write has been committed for over {} s. Node {} is waiting for {}.",
+                  kMaxStall.count(), source.status.id.value(),
+                  is_logged ? "a majority to sync its log" : "its checkpoint"),
+      true};
+}
+
+std::optional<Problem> disk_stalled(const MetricSource& source) {
+  if (source.parts.view.service().sync_stall.length() < kMaxStall) return std::nullopt;
+  return Problem{fmt::format("The disk of node {} has completed no sync for over {} s.",
+                             source.status.id.value(), kMaxStall.count())};
+}
+
+std::optional<Problem> checksums_differ(const MetricSource& source) {
+  if (!source.status.hash_status.differs_from_leader) return std::nullopt;
+  return Problem{fmt::format("Node {} and its leader have different data at the same log index.",
+                             source.status.id.value()),
+                 true};
 }
 
 std::optional<Problem> member_down(const MetricSource& source) {
@@ -70,10 +111,24 @@ std::optional<Problem> quota_nearly_full(const MetricSource& source) {
   for (kv::Database database = 0; database < kv::kDatabases; ++database) {
     if (policy.has_candidates(keyspace, database) && !storage.quota_exceeded) return std::nullopt;
   }
-  if (storage.data_bytes >= quota)
+  // Only the leader's quota refuses writes.
+  const std::string setting(kv::kMaxDataSetting);
+  const std::string of_leader = leader_report(source).settings[setting];
+  const bool applies = keyspace.max_data_bytes() || of_leader.empty() ||
+                       of_leader == shared_settings(source)[setting];
+  if (storage.data_bytes >= quota && applies)
     return Problem{"The data has reached max-data-bytes, so writes that add data fail.", true};
   return Problem{
       fmt::format("The data takes more than {} % of max-data-bytes.", kQuotaWarningPercent)};
+}
+
+std::optional<Problem> disks_full(const MetricSource& source) {
+  if (!is_leading(source)) return problem_of_leader(source, "disks_full");
+  const StorageStatus& storage = source.status.storage;
+  const bool is_at_quota =
+      storage.max_data_bytes != 0 && storage.data_bytes >= storage.max_data_bytes;
+  if (!storage.quota_exceeded || is_at_quota) return std::nullopt;
+  return Problem{"Writes that add data fail, because too few members have disk space.", true};
 }
 
 // Each byte of new data takes two to three bytes of disk, so the data can still grow by a third.
@@ -98,7 +153,7 @@ std::optional<Problem> disk_nearly_full(const MetricSource& source) {
                   source.status.id.value(), is_full ? "is too full. It " : "", free >> 20U,
                   (required >> 20U) + 1, (wanted >> 20U) + 1,
                   can_delete ? " Deleting keys also makes room." : ""),
-      is_full};
+      is_full && (is_leading(source) || disks_full(source))};
 }
 
 struct RecordedTime {
@@ -208,6 +263,13 @@ constexpr HealthCheck kHealthChecks[] = {
     {"node_not_ready", CheckScope::kNode, node_not_ready,
      "Follow the advice above, if there is any. Wait if the node is joining or catching up. "
      "Otherwise start or reconnect a majority of the members."},
+    {"cannot_commit", CheckScope::kLeader, cannot_commit,
+     "Check the disks of the members, and the network between them."},
+    {"disk_stalled", CheckScope::kNode, disk_stalled,
+     "Check that disk, and the kernel's log. The node recovers by itself once its disk responds."},
+    {"checksums_differ", CheckScope::kNode, checksums_differ,
+     "Start all members, so that a majority decides which data is right. Read the log of a node "
+     "that then stops. See docs/runbooks/lost-quorum.md#directories-that-contradict-each-other."},
     {"member_down", CheckScope::kCluster, member_down,
      "Restart the node, or check its network. If a majority of the members is lost for good, see "
      "docs/runbooks/lost-quorum.md."},
@@ -238,6 +300,8 @@ constexpr HealthCheck kHealthChecks[] = {
     {"quota_nearly_full", CheckScope::kCluster, quota_nearly_full,
      "Delete data (INFO persistence shows the size of each kind), or raise the quota with CONFIG "
      "SET maxmemory."},
+    {"disks_full", CheckScope::kLeader, disks_full,
+     "Make room on the full disks, or start a member that is down."},
     {"disk_nearly_full", CheckScope::kNode, disk_nearly_full,
      "Enlarge the disk, or delete files outside the node's data directory."},
     {"backup_too_old", CheckScope::kCluster, backup_too_old,

@@ -27,7 +27,8 @@ struct Problem {
 
 struct HealthCheck {
   // Any member can find a problem of the cluster. A node sends its own problems to its peers.
-  enum class Scope : std::uint8_t { kCluster, kNode };
+  // The leader also sends the problems that only it can find, and its followers repeat them.
+  enum class Scope : std::uint8_t { kCluster, kNode, kLeader };
 
   BytesView name;
   Scope scope;

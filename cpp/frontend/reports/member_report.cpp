@@ -24,7 +24,8 @@ Bytes member_report(const Parts& parts, const NodeStatus& status) {
   };
   for (const auto& [name, value] : shared_settings(source)) add(ReportItem::kSetting, name, value);
   for (const HealthCheck& check : health_checks()) {
-    if (check.scope != HealthCheck::Scope::kNode) continue;
+    if (check.scope == HealthCheck::Scope::kCluster) continue;
+    if (check.scope == HealthCheck::Scope::kLeader && status.core.leader != status.id) continue;
     if (const auto problem = check.find_problem(source)) {
       add(problem->is_critical ? ReportItem::kCritical : ReportItem::kWarning, check.name,
           problem->text);

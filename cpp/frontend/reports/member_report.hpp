@@ -1,5 +1,5 @@
-// The data that a node sends to its peers for their health reports. From feature level 2, it is
-// part of each heartbeat of Presence, so every node can report on the whole cluster.
+// The data that a node sends to its peers for their health reports. It is part of each
+// heartbeat of Presence, so every node can report on the whole cluster.
 #pragma once
 
 #include <map>
@@ -16,7 +16,7 @@ using SettingValues = std::map<std::string, std::string>;
 
 struct MemberReport {
   SettingValues settings;                   // see shared_settings()
-  std::map<std::string, Problem> problems;  // of the checks with Scope::kNode, by name
+  std::map<std::string, Problem> problems;  // by name; see HealthCheck::Scope
   Delays delays;
 };
 

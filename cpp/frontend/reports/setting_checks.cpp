@@ -36,21 +36,6 @@ constexpr std::size_t kFingerprintDigits = 4;
 // The IDs of the members that have each value of one setting.
 using MembersByValue = std::map<std::string, std::vector<std::uint64_t>>;
 
-SettingValues own_values(const settings::NodeOptions& options) {
-  SettingValues values;
-  settings::for_each_setting(options, [&](const settings::Setting& setting, const auto& value) {
-    if (setting.details.is_mutable ||
-        std::ranges::count(kSharedSettings, BytesView(setting.name)) != 0)
-      values[setting.name] = text_of(setting, value);
-  });
-  if (options.dump_file.empty()) values.erase("dump-interval-ms");
-  for (auto& [name, value] : values) {
-    if (const kv::ClusterSetting* const setting = kv::find_cluster_setting(name))
-      value = setting->normalize(value).value_or(value);
-  }
-  return values;
-}
-
 // Returns the value from CONFIG SET that replaces the nodes' own values, if there is one.
 std::optional<BytesView> stored_setting(const NodeView& view, BytesView name) {
   if (view.state() == nullptr) return std::nullopt;
@@ -97,15 +82,47 @@ std::string name_members(const std::vector<std::uint64_t>& ids) {
 
 }  // namespace
 
+SettingValues own_settings(const settings::NodeOptions& options) {
+  SettingValues values;
+  settings::for_each_setting(options, [&](const settings::Setting& setting, const auto& value) {
+    if (setting.details.is_mutable ||
+        std::ranges::count(kSharedSettings, BytesView(setting.name)) != 0)
+      values[setting.name] = text_of(setting, value);
+  });
+  if (options.dump_file.empty()) values.erase("dump-interval-ms");
+  for (auto& [name, value] : values) {
+    if (const kv::ClusterSetting* const setting = kv::find_cluster_setting(name))
+      value = setting->normalize(value).value_or(value);
+  }
+  return values;
+}
+
 SettingValues shared_settings(const MetricSource& source) {
   const settings::NodeOptions& options = source.parts.view.options();
-  SettingValues values = own_values(options);
+  SettingValues values = own_settings(options);
   std::string& fingerprints = values[kPasswordSetting];
   for (const BytesView password : settings::split_secrets(options.password)) {
     const Digest digest = blake2b_256(replica::to_hex(source.status.cluster_id) + Bytes(password));
     fingerprints += digest.hex().substr(0, kFingerprintDigits) + "\n";
   }
   return values;
+}
+
+std::vector<SettingValues> peer_settings(const Parts& parts) {
+  std::vector<SettingValues> all;
+  for (const MemberStatus& member : parts.view.status().members) {
+    if (auto report = peer_report(parts, member.id)) all.push_back(std::move(report->settings));
+  }
+  return all;
+}
+
+std::optional<kv::QuotaSettings> peer_quota(const Parts& parts, NodeId member) {
+  SettingValues values = peer_report(parts, member).value_or(MemberReport{}).settings;
+  const auto bytes = parse_integer(values[Bytes(kv::kMaxDataSetting)]);
+  if (!bytes) return std::nullopt;
+  return {
+      {static_cast<std::uint64_t>(*bytes),
+       {values[Bytes(kv::kEvictionPolicySetting)], values[Bytes(kv::kEvictionDatabasesSetting)]}}};
 }
 
 std::optional<Problem> settings_differ(const MetricSource& source) {
@@ -178,7 +195,7 @@ std::optional<Problem> setting_overridden(const MetricSource& source) {
   for (const std::string& name : options.given_settings) {
     const auto stored = stored_setting(source.parts.view, name);
     if (!stored) continue;
-    const std::string own = own_values(options)[name];
+    const std::string own = own_settings(options)[name];
     if (*stored == own) continue;
     overrides += fmt::format(" {} is {} instead of {}.", name, display_setting(name, *stored),
                              display_setting(name, own));

@@ -2,14 +2,19 @@
 #pragma once
 
 #include <optional>
+#include <vector>
 
 #include "frontend/reports/member_report.hpp"
 
 namespace kvcluster::frontend {
 
-// Returns this node's own values of the settings in which all members must agree. Passwords are
-// replaced by fingerprints.
+// Returns this node's own values of the settings in which all members must agree.
+[[nodiscard]] SettingValues own_settings(const settings::NodeOptions& options);
+// Like own_settings(), with fingerprints of the passwords.
 [[nodiscard]] SettingValues shared_settings(const MetricSource& source);
+// Returns the shared_settings() of the other members that are reachable.
+[[nodiscard]] std::vector<SettingValues> peer_settings(const Parts& parts);
+[[nodiscard]] std::optional<kv::QuotaSettings> peer_quota(const Parts& parts, NodeId member);
 
 [[nodiscard]] std::optional<Problem> settings_differ(const MetricSource& source);
 [[nodiscard]] std::optional<Problem> passwords_differ(const MetricSource& source);

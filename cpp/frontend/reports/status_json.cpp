@@ -30,6 +30,7 @@ Json warning_json(const HealthCheck& check, const Problem& problem) {
 Json peer_warnings_json(const MemberReport& report) {
   Json warnings = Json::object();
   for (const HealthCheck& check : health_checks()) {
+    if (check.scope != HealthCheck::Scope::kNode) continue;
     const auto found = report.problems.find(std::string(check.name));
     if (found != report.problems.end()) warnings[check.name] = warning_json(check, found->second);
   }

@@ -27,6 +27,8 @@ class CatchUp {
   // node may have been deposed without knowing it.
   [[nodiscard]] bool start_if_stale();
   void complete(std::uint64_t id, ReplyQueue::PendingReply waiting, const kv::Reply& reply);
+  // The wait of an earlier command began after this command had arrived, and has succeeded.
+  void reuse() { state_ = State::kSucceeded; }
   void end_command() { state_ = State::kIdle; }
 
   [[nodiscard]] bool pending() const { return state_ == State::kPending || is_optional(); }

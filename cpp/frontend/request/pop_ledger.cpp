@@ -5,7 +5,7 @@
 
 #include "base/check.hpp"
 #include "base/mutant.hpp"
-#include "frontend/acl/password_history.hpp"
+#include "frontend/reply/reply_queue.hpp"
 #include "kv/commands/acl/user_commands.hpp"
 
 namespace kvcluster::frontend {
@@ -124,7 +124,8 @@ void PopLedger::submit_settlement(Instant now) {
 
 std::uint64_t PopLedger::commit_request(std::uint64_t connection,
                                         replica::RequestBatch::Mode mode) {
-  const std::uint64_t id = ++request_count_ % PasswordHistory::kRequestId;
+  // The last two request IDs of connection 0 belong to instances of OwnWrites.
+  const std::uint64_t id = ++request_count_ % (kReplyNumberMask - 1);
   batch_.commit(id, connection, mode, Index{}, /*has_short_reply=*/true);
   return id;
 }

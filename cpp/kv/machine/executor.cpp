@@ -57,6 +57,7 @@ void Executor::begin_entry(Index index, const CommandEntry& entry, bool needs_re
   index_ = index;
   position_ = 0;
   in_session_ = false;
+  session_deadlines_ = {};
   needs_reply_ = needs_reply;
   time_ = std::max(time_, std::min(entry.time, kMaxTimeMs));
   write_cost_before_ = keyspace_.records().write_cost();
@@ -126,6 +127,7 @@ std::optional<Reply> Executor::reply_to_duplicate(BytesView session, const OnceR
         fmt::format("ERR KV.ONCE sequence {} is older than the last one used by this client ({})",
                     once.sequence, last->sequence));
   }
+  session_deadlines_ = last->deadlines;
   if (!needs_reply_ && last->reply.empty()) return omitted_reply(last->revision);
   return keyspace_.sessions().saved_reply(session, *last);
 }
@@ -134,13 +136,18 @@ std::optional<Reply> Executor::reply_to_duplicate(BytesView session, const OnceR
 // duplicate of a failed command must not succeed.
 Reply Executor::run_in_session(BytesView session, const OnceRequest& once, Run run) {
   in_session_ = true;
-  Reply reply = run(once.request);
+  Reply reply;
+  session_deadlines_ = keyspace_.deadlines_set_by([&] { reply = run(once.request); });
+  session_deadlines_.index = index_;
+  session_deadlines_.set_at = time_;
   in_session_ = false;
+  const bool stores_deadlines = keyspace_.level() >= kSixthLevel;
   keyspace_.sessions().write({.key = session,
                               .sequence = once.sequence,
                               .revision = index_.value(),
                               .now = time_,
-                              .reply = reply});
+                              .reply = reply,
+                              .deadlines = stores_deadlines ? session_deadlines_ : Deadlines{}});
   return reply;
 }
 

@@ -70,6 +70,8 @@ class Executor {
 
   [[nodiscard]] Keyspace& keyspace() { return keyspace_; }
   [[nodiscard]] bool in_session() const { return in_session_; }
+  // Of the current entry's write in a session, or of the earlier write whose reply it repeats.
+  [[nodiscard]] const Deadlines& session_deadlines() const { return session_deadlines_; }
 
  private:
   Reply apply(BytesView encoded);
@@ -87,6 +89,7 @@ class Executor {
   std::uint64_t write_cost_before_ = 0;
   std::uint64_t position_ = 0;  // position of the current command in its transaction
   bool in_session_ = false;     // the current command is inside KV.ONCE
+  Deadlines session_deadlines_;
   bool needs_reply_ = true;
   RandomDraws write_draws_;  // of the current command
   RandomDraws read_draws_;   // shared by all reads that bypass the log

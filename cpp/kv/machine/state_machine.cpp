@@ -145,8 +145,15 @@ Reply StateMachine::apply(LogPosition position, BytesView payload, bool needs_re
   return reply;
 }
 
-std::optional<WallMillis> StateMachine::first_expiry_of_new_keys(absl::FunctionRef<void()> work) {
-  return impl_->keyspace.first_expiry_of_new_keys(work);
+const Deadlines& StateMachine::session_deadlines() const {
+  return impl_->executor.session_deadlines();
+}
+
+Deadlines StateMachine::deadlines_set_by(absl::FunctionRef<void()> work) {
+  Deadlines deadlines = impl_->keyspace.deadlines_set_by(work);
+  deadlines.index = applied();
+  deadlines.set_at = cluster_time();
+  return deadlines;
 }
 
 void StateMachine::prefetch_entries(std::span<const BytesView> payloads) const {
@@ -231,11 +238,14 @@ WallMillis StateMachine::cluster_time() const { return impl_->meta.time; }
 std::int64_t StateMachine::wall_offset() const { return impl_->meta.wall_offset; }
 
 std::optional<WallMillis> StateMachine::next_expiry() const {
-  return expiry_deadline(kInfiniteFuture);
+  return impl_->keyspace.expiry_deadline(kInfiniteFuture, cluster_time());
 }
 
 std::optional<WallMillis> StateMachine::expiry_deadline(WallMillis now) const {
-  return impl_->keyspace.expiry_deadline(now, cluster_time());
+  const auto expiry = impl_->keyspace.expiry_deadline(now, cluster_time());
+  const WallMillis sweep = impl_->keyspace.anchors().sweep_deadline();
+  if (sweep == kNoDeadline || impl_->keyspace.level() < kSixthLevel) return expiry;
+  return std::min(sweep, expiry.value_or(sweep));
 }
 
 std::uint64_t StateMachine::key_count() const { return impl_->keyspace.key_count(); }

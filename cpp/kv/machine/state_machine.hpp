@@ -17,6 +17,7 @@
 #include "kv/acl/users.hpp"
 #include "kv/codec/request.hpp"
 #include "kv/reply.hpp"
+#include "kv/state/deadlines.hpp"
 #include "kv/state/events/change.hpp"
 #include "kv/state/keyspace.hpp"
 #include "kv/state/read_time.hpp"
@@ -78,8 +79,10 @@ class StateMachine {
   // Unless `needs_reply`, the result may be incomplete, so that a short entry never copies a long
   // stored value that no client receives.
   Reply apply(LogPosition position, BytesView payload, bool needs_reply = true);
-  // Calls `work`, which applies entries. See Keyspace::first_expiry_of_new_keys().
-  [[nodiscard]] std::optional<WallMillis> first_expiry_of_new_keys(absl::FunctionRef<void()> work);
+  // Of the last entry, which must be a KV.ONCE. A duplicate has those of the original write.
+  [[nodiscard]] const Deadlines& session_deadlines() const;
+  // Calls `work`, which applies one entry that is not a KV.ONCE.
+  [[nodiscard]] Deadlines deadlines_set_by(absl::FunctionRef<void()> work);
 
   // Prefetches the records that these command entries will access. Affects only performance.
   void prefetch_entries(std::span<const BytesView> payloads) const;
@@ -123,8 +126,8 @@ class StateMachine {
   [[nodiscard]] std::int64_t wall_offset() const;
   // Returns the earliest expiry time, or nullopt if nothing will expire.
   [[nodiscard]] std::optional<WallMillis> next_expiry() const;
-  // Like next_expiry(), but a result after `now` is only a lower bound. This avoids a table access,
-  // so it is cheap enough for every event loop iteration.
+  // Returns when a purge entry is due, for next_expiry() or for old tombstones. A result after
+  // `now` is only a lower bound, which is cheap enough for every event loop iteration.
   [[nodiscard]] std::optional<WallMillis> expiry_deadline(WallMillis now) const;
   [[nodiscard]] const Keyspace& keyspace() const;
   [[nodiscard]] std::uint64_t key_count() const;

@@ -1,5 +1,5 @@
 // The interfaces through which the RDB decoder reports what it reads. Views are valid only during
-// the call. Times are Unix times in milliseconds. A visitor may throw to abandon the decoding.
+// the call. Times are Unix times in milliseconds. A visitor may throw to cancel the decoding.
 //
 // The decoder streams, so a visitor may see the beginning of a value that turns out to be corrupt.
 #pragma once

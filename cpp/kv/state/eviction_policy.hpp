@@ -24,6 +24,12 @@ struct EvictionSettings {
   Bytes databases = "all";
 };
 
+// What a node was started with.
+struct QuotaSettings {
+  std::uint64_t max_data_bytes = 0;  // 0 means no quota
+  EvictionSettings eviction;
+};
+
 // These two return the form that CONFIG GET reports. An empty value is valid, and stays empty.
 // Errors: kInvalidArgument.
 [[nodiscard]] Result<Bytes> normalize_eviction_policy(BytesView value);
@@ -41,6 +47,11 @@ struct EvictionPolicy {
   // Requires: the settings are valid.
   explicit EvictionPolicy(const EvictionSettings& settings);
 
+  // Returns true if this policy allows the eviction of every key that `other` allows.
+  [[nodiscard]] bool covers(const EvictionPolicy& other) const {
+    return other.databases.none() ||
+           ((other.databases & ~databases).none() && (other.needs_ttl || !needs_ttl));
+  }
   [[nodiscard]] bool allows(Database database, const Record& record) const {
     return databases[database] && (!needs_ttl || record.expire_at_ms != 0);
   }

@@ -1,4 +1,5 @@
-// Deleted page trees and partitions that are waiting to be freed by Keyspace::reclaim().
+// Deleted page trees, partitions and tombstones that are waiting to be freed by
+// Keyspace::reclaim().
 //
 // The waiting items form a stack. A tree is therefore freed depth first, and only a few of its
 // pages are listed at any time.
@@ -21,11 +22,11 @@ namespace kvcluster::kv {
 class Garbage {
  public:
   // The numbers are part of the disk format.
-  enum class Kind : std::uint8_t { kTree = 0, kPartition = 1 };
+  enum class Kind : std::uint8_t { kTree = 0, kPartition = 1, kSweep = 2 };
   struct Item {
     Kind kind;
-    std::uint64_t id;  // a page number or a partition
-    Bytes resume_at;   // the partition has no key before this table key
+    std::uint64_t id;  // a page number, a partition, or the bound of a sweep
+    Bytes resume_at;   // everything before this position has been freed
   };
 
   explicit Garbage(MeteredTable& table) : table_(table) {}
@@ -35,6 +36,10 @@ class Garbage {
   // Adds a page and all pages below it.
   void push_tree(std::uint64_t page);
   void push_partition(Partition partition, BytesView resume_at = {});
+  // See ScanAnchors.
+  void push_sweep(std::uint64_t before, BytesView position) {
+    push(Kind::kSweep, before, position);
+  }
   // Returns nullopt if the stack is empty.
   [[nodiscard]] std::optional<Item> pop();
   [[nodiscard]] bool empty() const { return size_ == 0; }

@@ -32,6 +32,7 @@ Keyspace::Keyspace(const Keyspace& base, Table& overlay, StateChecksum& hash)
       records_(table_, hash),
       expiry_(base.expiry_, table_),
       garbage_(base.garbage_, table_),
+      anchors_(base.anchors_, table_),
       sessions_(base.sessions_, records_, table_),
       pending_pops_(base.pending_pops_, records_),
       redelivers_pops_(base.redelivers_pops_),
@@ -71,17 +72,18 @@ bool Keyspace::try_read(WallMillis due_by, absl::FunctionRef<void()> read) {
   return !met_due_deadline_;
 }
 
-std::optional<WallMillis> Keyspace::first_expiry_of_new_keys(absl::FunctionRef<void()> write) {
-  new_keys_.emplace();
+Deadlines Keyspace::deadlines_set_by(absl::FunctionRef<void()> write) {
+  written_.emplace();
   write();
-  std::optional<WallMillis> first;
-  for (const Bytes& position : *new_keys_) {
+  const WrittenKeys written = *std::exchange(written_, std::nullopt);
+  Deadlines first;
+  if (!written.has_ttl) return first;
+  for (const auto& [position, kind] : written.positions) {
     const auto stored = table_.get(Space::kData, position);
     if (!stored) continue;
     const WallMillis expiry = decode_record(decode_pair(position, *stored).value).final_expiry();
-    if (expiry != 0) first = std::min(expiry, first.value_or(expiry));
+    if (expiry != 0 && (first.*kind == 0 || expiry < first.*kind)) first.*kind = expiry;
   }
-  new_keys_.reset();
   return first;
 }
 
@@ -122,6 +124,7 @@ void Keyspace::reconfigure() {
   events_.configure(named().get(Space::kSetting, kNotifySetting));
   redelivers_pops_ = setting_text(*this, kRedeliverSetting) == "yes";
   eviction_policy_ = setting_text(*this, kEvictionPolicySetting);
+  eviction_databases_ = setting_text(*this, kEvictionDatabasesSetting);
   max_data_bytes_.reset();
   if (!setting_text(*this, kMaxDataSetting).empty())
     max_data_bytes_ = setting_count(*this, kMaxDataSetting);
@@ -148,6 +151,7 @@ void Keyspace::replace_record(const KeyLookup& lookup, const Record& record,
   // Read the old record now, because the first change of the table invalidates its views.
   const WallMillis old_expiry = lookup.record.first_expiry();
   const WallMillis new_expiry = record.first_expiry();
+  const bool is_renewal = written_ && record.final_expiry() != lookup.record.final_expiry();
   const auto database = databases_.owner_of(lookup.partition);
   if (database) databases_.expiring[*database].update(lookup.record, record);
   const bool keeps_pages = may_have_pages(record.type) && !is_new_collection;
@@ -158,7 +162,11 @@ void Keyspace::replace_record(const KeyLookup& lookup, const Record& record,
   records_.replace(Space::kData, position.view(), lookup.stored, buffer_);
   recycle(buffer_);
   expiry_.update(position.view(), old_expiry, new_expiry);
-  if (new_keys_ && !lookup.live) new_keys_->emplace_back(position.view());
+  if (written_ && (!lookup.live || is_renewal)) {
+    written_->positions.emplace_back(position.view(),
+                                     lookup.live ? &Deadlines::of_renewal : &Deadlines::of_new_key);
+    written_->has_ttl |= new_expiry != 0;
+  }
   if (!lookup.stored) {
     ++databases_.keys[*database];
     anchors_.key_added(lookup.partition, position.view(), record.revision);
@@ -245,15 +253,20 @@ std::uint64_t Keyspace::reclaim(WallMillis now, std::uint64_t budget, FieldPurge
     } else if (const auto freed = sessions_.free_first_due(now)) {
       cost += record_cost(*freed);
     } else if (const auto top = garbage_.pop()) {
-      cost += record_cost(top->kind == Garbage::Kind::kTree
-                              ? free_root(top->id)
-                              : free_first_key(Partition{top->id}, top->resume_at));
+      cost += record_cost(free_garbage(*top));
     } else {
       break;
     }
   }
+  if (level_ >= kSixthLevel) anchors_.sweep_if_due(now, garbage_);
   events_.notify(nullptr);
   return cost;
+}
+
+std::size_t Keyspace::free_garbage(const Garbage::Item& item) {
+  if (item.kind == Garbage::Kind::kTree) return free_root(item.id);
+  if (item.kind == Garbage::Kind::kSweep) return anchors_.continue_sweep(item, garbage_);
+  return free_first_key(Partition{item.id}, item.resume_at);
 }
 
 std::size_t Keyspace::free_root(std::uint64_t number) {

@@ -20,6 +20,7 @@
 #include "base/time.hpp"
 #include "kv/record/record.hpp"
 #include "kv/state/databases.hpp"
+#include "kv/state/deadlines.hpp"
 #include "kv/state/events/change_events.hpp"
 #include "kv/state/expiry_index.hpp"
 #include "kv/state/garbage.hpp"
@@ -126,8 +127,8 @@ class Keyspace {
   // Calls `read`. If it meets a deadline that is due by `due_by`, returns false and does not count
   // its hits and misses.
   [[nodiscard]] bool try_read(WallMillis due_by, absl::FunctionRef<void()> read);
-  // Calls `write`, and returns the earliest expiry time of the keys that it has created, if any.
-  [[nodiscard]] std::optional<WallMillis> first_expiry_of_new_keys(absl::FunctionRef<void()> write);
+  // Calls `write`, and returns the expiry times that it has set, without their index and time.
+  [[nodiscard]] Deadlines deadlines_set_by(absl::FunctionRef<void()> write);
 
   // Replaces the record in `lookup`. The new value may be a view into the old one. The old record's
   // pages become garbage, unless `record` is a new version of the same collection.
@@ -188,8 +189,9 @@ class Keyspace {
   [[nodiscard]] bool redelivers_pops() const { return redelivers_pops_; }
   // The quota that CONFIG SET has stored, if any.
   [[nodiscard]] std::optional<std::uint64_t> max_data_bytes() const { return max_data_bytes_; }
-  // The maxmemory-policy that CONFIG SET has stored, or an empty string.
+  // These two return the value that CONFIG SET has stored, or an empty string.
   [[nodiscard]] BytesView eviction_policy() const { return eviction_policy_; }
+  [[nodiscard]] BytesView eviction_databases() const { return eviction_databases_; }
   // Not part of the replicated state. A fork shares it with its base.
   [[nodiscard]] KeyUsage& usage() const { return *usage_; }
   [[nodiscard]] Meter& meter() const { return table_.meter(); }
@@ -220,10 +222,12 @@ class Keyspace {
   std::size_t expire(const ExpiryIndex::Entry& due, WallMillis now, std::uint64_t budget,
                      FieldPurger purger);
   std::size_t erase_at(BytesView position);
+  std::size_t free_garbage(const Garbage::Item& item);
   std::size_t free_first_key(Partition partition, BytesView from);
   std::size_t free_root(std::uint64_t number);
 
   void flush_keys(Database database);
+  void sweep_tombstones(Partition partition);
   void flush_table(std::uint64_t revision);
   void mark_replaced(Database database, std::uint64_t revision);
   void reload_components();
@@ -236,10 +240,11 @@ class Keyspace {
   Pages pages_{records_};
   SessionTable sessions_{records_, table_};
   PendingPops pending_pops_{records_};
-  // Cached values of the cluster settings redeliver-pops, max-data-bytes and maxmemory-policy.
+  // Cached values of cluster settings.
   bool redelivers_pops_ = true;
   std::optional<std::uint64_t> max_data_bytes_;
   Bytes eviction_policy_;
+  Bytes eviction_databases_;
   NamedRecords named_records_{records_};
   ImportState import_state_{named_records_};
   RecentDeletions deletions_{records_};
@@ -248,7 +253,11 @@ class Keyspace {
   FeatureLevel level_ = kSupportedLevels.newest;
   WallMillis due_by_ = 0;  // of the last try_read()
   mutable bool met_due_deadline_ = false;
-  std::optional<std::vector<Bytes>> new_keys_;  // table keys; set in first_expiry_of_new_keys()
+  struct WrittenKeys {
+    std::vector<std::pair<Bytes, WallMillis Deadlines::*>> positions;
+    bool has_ttl = false;
+  };
+  std::optional<WrittenKeys> written_;  // set in deadlines_set_by()
   mutable Counters counters_;
   Counters* base_counters_ = nullptr;
   std::shared_ptr<KeyUsage> usage_ = std::make_shared<KeyUsage>();

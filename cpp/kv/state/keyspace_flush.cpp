@@ -33,13 +33,20 @@ bool is_small_keyspace(const Keyspace& keyspace) {
 
 void Keyspace::flush_keys(Database database) {
   const std::uint64_t keys = databases_.keys[database];
-  if (keys == 0) return;
+  const Partition partition = databases_.partitions[database];
   std::vector<Bytes> table_keys;
-  scan(databases_.partitions[database], {}, [&](const ScannedKey& scanned) {
-    table_keys.emplace_back(scanned.position);
-    return table_keys.size() < keys;
-  });
+  if (keys > 0) {
+    scan(partition, {}, [&](const ScannedKey& scanned) {
+      table_keys.emplace_back(scanned.position);
+      return table_keys.size() < keys;
+    });
+  }
   for (const Bytes& table_key : table_keys) erase_at(table_key);
+  sweep_tombstones(partition);
+}
+
+void Keyspace::sweep_tombstones(Partition partition) {
+  if (level_ >= kSixthLevel) anchors_.sweep_partition(partition, garbage_);
 }
 
 void Keyspace::flush_all(std::uint64_t revision) {
@@ -59,6 +66,7 @@ void Keyspace::flush(Database database, std::uint64_t revision) {
     flush_keys(database);
   } else {
     // Switch to an empty partition. The old one is garbage collected later.
+    sweep_tombstones(databases_.partitions[database]);
     garbage_.push_partition(
         std::exchange(databases_.partitions[database], databases_.unused_partition()));
     databases_.keys[database] = 0;
@@ -113,6 +121,7 @@ void Keyspace::restore(const Counts& counts) {
 void Keyspace::reload_components() {
   expiry_.reload();
   garbage_.reload();
+  anchors_.reload();
   pending_pops_.reload();
   databases_ = {};
   if (const auto stored = named_records_.get(Space::kDatabase, kDatabasesRecord))

@@ -14,7 +14,10 @@ enum class AnchorRecord : char {
   kTombstone = 't',  // partition, number -> sequence number, position
   kRingEntry = 'r',  // sequence number modulo ring size -> sequence number, key of a tombstone
   kRingHead = 'h',   // -> next sequence number
+  kSchedule = 's',   // -> Schedule::deadline, varint Schedule::before
 };
+
+Bytes record_key(AnchorRecord kind) { return {std::to_underlying(kind)}; }
 
 struct AnchorValue {
   std::uint64_t stamp = 0;
@@ -22,7 +25,7 @@ struct AnchorValue {
 };
 
 Bytes anchor_prefix(AnchorRecord kind, std::uint64_t id) {
-  Bytes key(1, std::to_underlying(kind));
+  Bytes key = record_key(kind);
   Encoder(key).varint(id);
   return key;
 }
@@ -34,7 +37,7 @@ Bytes anchor_key(AnchorRecord kind, Partition partition, std::uint32_t number) {
 }
 
 Bytes ring_entry_key(std::uint64_t index) {
-  Bytes key(1, std::to_underlying(AnchorRecord::kRingEntry));
+  Bytes key = record_key(AnchorRecord::kRingEntry);
   append_big_endian(index, sizeof(std::uint32_t), key);
   return key;
 }
@@ -63,6 +66,11 @@ std::uint32_t anchor_number(BytesView position) {
 }
 
 }  // namespace
+
+bool ScanAnchors::is_tombstone(Space space, BytesView key) {
+  return space == Space::kScanAnchor &&
+         key.starts_with(std::to_underlying(AnchorRecord::kTombstone));
+}
 
 std::optional<ScanAnchors::Anchor> ScanAnchors::at(Partition partition, BytesView position) const {
   const std::uint32_t number = anchor_number(position);
@@ -109,11 +117,12 @@ void ScanAnchors::key_deleted(Partition partition, BytesView position, bool leav
 }
 
 void ScanAnchors::add_tombstone(BytesView key, BytesView position) {
-  const Bytes head(1, std::to_underlying(AnchorRecord::kRingHead));
-  const std::uint64_t sequence = get_anchor(table_, head).value_or(AnchorValue{}).stamp;
+  const std::uint64_t sequence = next_sequence();
   // A key that is deleted repeatedly, such as a lock, must not evict all other tombstones.
   const auto existing = get_anchor(table_, key);
-  if (existing && sequence - existing->stamp < max_tombstones_ / 2) return;
+  if (existing && sequence - existing->stamp < max_tombstones_ / 2 &&
+      existing->stamp >= next_sweep_.before)
+    return;
 
   const Bytes ring_key = ring_entry_key(sequence % max_tombstones_);
   if (const auto oldest = get_anchor(table_, ring_key)) {
@@ -123,7 +132,65 @@ void ScanAnchors::add_tombstone(BytesView key, BytesView position) {
   }
   put_anchor(table_, key, {sequence, position});
   put_anchor(table_, ring_key, {sequence, key});
-  put_anchor(table_, head, {sequence + 1});
+  put_anchor(table_, record_key(AnchorRecord::kRingHead), {sequence + 1});
+  if (next_sweep_.deadline != kNoDeadline) return;
+  if (sequence > 0) table_.erase(Space::kScanAnchor, record_key(AnchorRecord::kSchedule));
+  next_sweep_ = kUnscheduled;
+}
+
+std::uint64_t ScanAnchors::next_sequence() const {
+  return get_anchor(table_, record_key(AnchorRecord::kRingHead)).value_or(AnchorValue{}).stamp;
+}
+
+// The position of a sweep is the length of the prefix that it covers, followed by the next key.
+void ScanAnchors::start_sweep(BytesView prefix, std::uint64_t before, Garbage& garbage) {
+  bool has_tombstones = false;
+  table_.scan(Space::kScanAnchor, prefix, [&](BytesView key, BytesView) {
+    has_tombstones = key.starts_with(prefix);
+    return false;
+  });
+  if (has_tombstones) garbage.push_sweep(before, static_cast<char>(prefix.size()) + Bytes(prefix));
+}
+
+void ScanAnchors::sweep_partition(Partition partition, Garbage& garbage) {
+  start_sweep(anchor_prefix(AnchorRecord::kTombstone, std::to_underlying(partition)),
+              next_sequence(), garbage);
+}
+
+void ScanAnchors::sweep_if_due(WallMillis now, Garbage& garbage) {
+  if (now < next_sweep_.deadline) return;
+  const std::uint64_t before = next_sweep_.before;
+  if (before > 0) start_sweep(record_key(AnchorRecord::kTombstone), before, garbage);
+  const std::uint64_t sequence = next_sequence();
+  next_sweep_ = sequence > before ? Schedule{now + kSweepPeriodMs, sequence} : Schedule{};
+  Bytes target;
+  Encoder(target).varint(next_sweep_.before);
+  put_anchor(table_, record_key(AnchorRecord::kSchedule), {next_sweep_.deadline, target});
+}
+
+std::size_t ScanAnchors::continue_sweep(const Garbage::Item& sweep, Garbage& garbage) {
+  const BytesView from = BytesView(sweep.resume_at).substr(1);
+  const BytesView prefix = from.substr(0, static_cast<std::uint8_t>(sweep.resume_at.front()));
+  Bytes found;
+  std::size_t size = 0;
+  bool is_old = false;
+  table_.scan(Space::kScanAnchor, from, [&](BytesView key, BytesView stored) {
+    if (!key.starts_with(prefix)) return false;
+    found = key;
+    size = stored.size();
+    is_old = decode_anchor(stored).stamp < sweep.id;
+    return false;
+  });
+  if (found.empty()) return 0;
+  garbage.push_sweep(sweep.id, sweep.resume_at.front() + found + '\0');
+  if (is_old) table_.erase(Space::kScanAnchor, found);
+  return size;
+}
+
+void ScanAnchors::reload() {
+  next_sweep_ = next_sequence() == 0 ? Schedule{} : kUnscheduled;
+  if (const auto stored = get_anchor(table_, record_key(AnchorRecord::kSchedule)))
+    next_sweep_ = {stored->stamp, Decoder(stored->target).varint()};
 }
 
 }  // namespace kvcluster::kv

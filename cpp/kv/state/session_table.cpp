@@ -23,7 +23,7 @@ Bytes reply_key(std::uint64_t revision, BytesView key) {
 // The time of use is rounded up, so that a busy session rarely moves in the index.
 constexpr WallMillis kUseStepMs = 1000;
 // An index entry at this time, which no session has, represents all sessions of a deleted user.
-constexpr WallMillis kAbandonedMs = 1;
+constexpr WallMillis kDeletedUserMs = 1;
 
 struct ReplyUsage {
   std::uint64_t bytes = 0;
@@ -45,12 +45,19 @@ void write_reply_usage(HashedTable& records, const ReplyUsage& usage) {
   records.put(Space::kReply, kReplyUsageKey, value);
 }
 
+constexpr char kDeadlinesTag = '\xFF';  // no encoded reply starts with it
+
 Bytes encode_session(const Session& session) {
   Bytes value;
   Encoder out(value);
   out.varint(session.sequence);
   out.varint(session.revision);
   out.varint(session.used_at_ms);
+  if (const Deadlines& deadlines = session.deadlines; !deadlines.empty()) {
+    out.raw({&kDeadlinesTag, 1});
+    for (const WallMillis time : {deadlines.set_at, deadlines.of_new_key, deadlines.of_renewal})
+      out.varint(time);
+  }
   out.raw(session.reply);
   return value;
 }
@@ -61,6 +68,11 @@ Session decode_session(BytesView stored) {
   session.sequence = decoder.varint();
   session.revision = decoder.varint();
   session.used_at_ms = decoder.varint();
+  if (stored.substr(stored.size() - decoder.remaining()).starts_with(kDeadlinesTag)) {
+    decoder.u8();
+    session.deadlines = {Index(session.revision), decoder.varint(), decoder.varint(),
+                         decoder.varint()};
+  }
   session.reply = decoder.raw(decoder.remaining());
   KV_CHECK(decoder.ok(), "a stored session is corrupt");
   return session;
@@ -105,13 +117,16 @@ void SessionTable::write(const Update& update) {
   if (reply.size() > kMaxInlineReplyBytes) save_long_reply(update, std::exchange(reply, {}));
 
   const WallMillis used_at = (update.now / kUseStepMs + 1) * kUseStepMs;
-  records_.put(Space::kSession, update.key,
-               encode_session({update.sequence, update.revision, used_at, reply}));
+  records_.put(
+      Space::kSession, update.key,
+      encode_session({update.sequence, update.revision, used_at, reply, update.deadlines}));
   by_use_.update(update.key, old ? old->used_at_ms : 0, used_at);
   if (!old) ++size_;
 }
 
-void SessionTable::abandon(Index user) { by_use_.update(session_key(user, {}), 0, kAbandonedMs); }
+void SessionTable::expire_user(Index user) {
+  by_use_.update(session_key(user, {}), 0, kDeletedUserMs);
+}
 
 WallMillis SessionTable::deadline(WallMillis now) const {
   const WallMillis used_at = by_use_.deadline(cutoff(now));
@@ -121,7 +136,7 @@ WallMillis SessionTable::deadline(WallMillis now) const {
 std::optional<std::size_t> SessionTable::free_first_due(WallMillis now) {
   const auto due = by_use_.first_due(cutoff(now));
   if (!due) return std::nullopt;
-  if (due->time != kAbandonedMs) return erase(due->key);
+  if (due->time != kDeletedUserMs) return erase(due->key);
 
   Bytes first;
   records_.table().scan(Space::kSession, due->key, [&](BytesView key, BytesView) {
@@ -129,7 +144,7 @@ std::optional<std::size_t> SessionTable::free_first_due(WallMillis now) {
     return false;
   });
   if (first.starts_with(due->key)) return erase(first);
-  by_use_.update(due->key, kAbandonedMs, 0);
+  by_use_.update(due->key, kDeletedUserMs, 0);
   return 0;
 }
 

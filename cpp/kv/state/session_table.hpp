@@ -8,7 +8,8 @@
 // deleted and created again therefore shares nothing with its predecessor.
 //
 // Space::kSession:
-//   varint user | client -> varint sequence | varint revision | varint used_at_ms | encoded reply
+//   varint user | client -> varint sequence | varint revision | varint used_at_ms |
+//                           [0xFF | varint set_at | varint of_new_key | varint of_renewal] | reply
 // Space::kReply:
 //   u64 revision, big-endian | session key -> encoded reply
 //   0x00                                   -> varint total size | varint oldest revision
@@ -26,6 +27,7 @@
 #include "base/ids.hpp"
 #include "base/time.hpp"
 #include "kv/reply.hpp"
+#include "kv/state/deadlines.hpp"
 #include "kv/state/expiry_index.hpp"
 #include "kv/state/hashed_table.hpp"
 
@@ -39,6 +41,7 @@ struct Session {
   std::uint64_t revision = 0;  // the log index of that command
   WallMillis used_at_ms = 0;   // in cluster time, rounded up to a second
   BytesView reply;             // borrowed; empty if too long to store inline
+  Deadlines deadlines{};       // of that command; stored from feature level 6
 };
 
 // Returns the key of a session in Space::kSession.
@@ -65,11 +68,12 @@ class SessionTable {
     std::uint64_t revision;
     WallMillis now;
     const Reply& reply;
+    Deadlines deadlines{};
   };
   void write(const Update& update);
 
   // Expires all sessions of a deleted user. free_first_due() erases them later.
-  void abandon(Index user);
+  void expire_user(Index user);
   // Returns when the next session expires, or kNoDeadline. A result after `now` is only a lower
   // bound.
   [[nodiscard]] WallMillis deadline(WallMillis now) const;

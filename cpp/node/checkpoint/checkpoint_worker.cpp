@@ -18,7 +18,7 @@ std::optional<CheckpointerReport> CheckpointWorker::perform(CheckpointerJob job)
 }
 
 CheckpointWorker::OptionalReport CheckpointWorker::run(storage::CheckpointJob job) {
-  // Abandon an incoming snapshot that this checkpoint makes obsolete.
+  // Cancel an incoming snapshot that this checkpoint makes obsolete.
   if (incoming_ && incoming_->last.index <= job.meta.applied.index) incoming_.reset();
   Status status = scrub_ ? scrub_->before_checkpoint(job) : Status();
   if (status) status = store_.write_checkpoint(job);
@@ -46,13 +46,13 @@ CheckpointWorker::OptionalReport CheckpointWorker::run(CompactFile job) {
   if (report) return std::move(*report);
   FileCompacted failed{std::unexpected(std::move(report).error())};
   if (const auto writer = std::exchange(copy_, {}).writer)
-    failed.abandoned = {.base = writer->environment(), .file_bytes = writer->next_offset()};
+    failed.discarded = {.base = writer->environment(), .file_bytes = writer->next_offset()};
   return failed;
 }
 
 Result<CheckpointerReport> CheckpointWorker::copy_records(const CompactFile& job) {
   constexpr std::uint64_t kBufferBytes = 64U << 10U;
-  if (job.step == CompactFile::Step::kAbandon) return fail(ErrorCode::kBusy, "a checkpoint is due");
+  if (job.step == CompactFile::Step::kCancel) return fail(ErrorCode::kBusy, "a checkpoint is due");
   if (job.step == CompactFile::Step::kFirst && !incoming_) {
     auto reader = store_.open_snapshot();
     if (!reader) return std::unexpected(std::move(reader).error());

@@ -34,7 +34,7 @@ struct RemoveSegments {};
 // Copies the next live records to a new checkpoint file, which finally replaces the current one.
 // Requires: no checkpoint is written between the steps.
 struct CompactFile {
-  enum class Step : std::uint8_t { kFirst, kNext, kAbandon };
+  enum class Step : std::uint8_t { kFirst, kNext, kCancel };
   Step step = Step::kFirst;
   std::uint64_t bytes = 0;
 };
@@ -90,7 +90,7 @@ struct CompactionAdvanced {
 struct FileCompacted {
   // The LMDB environment of the compacted copy.
   Result<std::shared_ptr<storage::Environment>> environment;
-  storage::OldLayers abandoned{};  // the partial copy, if any
+  storage::OldLayers discarded{};  // the partial copy, if any
 };
 struct Scrubbed {
   Result<storage::Scrub::StepResult> progress;

@@ -63,7 +63,7 @@ Status Compaction::begin(Instant now) {
   progress_.emplace("compaction", now);
   started_at_ = now;
   const bool is_needed = node_.quota.needs_compaction() || node_.quota.disk_full();
-  may_abandon_ = is_long() && !is_needed;
+  may_cancel_ = is_long() && !is_needed;
   if (is_long() && is_needed) {
     node_.ports.log.warn(
         fmt::format("compacting {} bytes of data, because only {} bytes of the disk are free. "
@@ -84,17 +84,17 @@ Status Compaction::on_advanced(Instant now, storage::SnapshotPosition position,
                                bool is_checkpoint_due) {
   KV_CHECK(progress_, "no compaction was submitted");
   progress_->update(node_.ports.log, now, position.done, position.total);
-  if (!may_abandon_ || !is_checkpoint_due) return submit(CompactFile::Step::kNext);
+  if (!may_cancel_ || !is_checkpoint_due) return submit(CompactFile::Step::kNext);
   min_quiet_ = 2 * std::max(min_quiet_, now - started_at_);
-  node_.ports.log.info("abandoning the compaction, because a checkpoint is due",
+  node_.ports.log.info("cancelling the compaction, because a checkpoint is due",
                        {{"event", "compaction_abandoned"}});
-  return submit(CompactFile::Step::kAbandon);
+  return submit(CompactFile::Step::kCancel);
 }
 
 Status Compaction::on_compacted(Instant now, FileCompacted compacted) {
   KV_CHECK(in_progress(), "no compaction was submitted");
   progress_.reset();
-  if (compacted.environment || !may_abandon_) changed_bytes_ = 0;
+  if (compacted.environment || !may_cancel_) changed_bytes_ = 0;
   pause_until_ = now + kMinCompactionPause + kCompactionPauseFactor * (now - started_at_);
   if (!compacted.environment) {
     const Error& error = compacted.environment.error();
@@ -103,7 +103,7 @@ Status Compaction::on_compacted(Instant now, FileCompacted compacted) {
     }
     node_.ports.log.debug("compaction skipped: " + error.message(),
                           {{"event", "compaction_skipped"}});
-    return disposal_.dispose(std::move(compacted.abandoned));
+    return disposal_.dispose(std::move(compacted.discarded));
   }
   min_quiet_ = {};
   const std::uint64_t before = node_.store.table().usage().file_bytes;

@@ -3,7 +3,7 @@
 //
 // A short copy delays writes no more than a checkpoint does. A long one could outlast their budget
 // (checkpoint_policy.hpp). Unless the disk needs it, it starts only if it is expected to end before
-// the next checkpoint, and it is abandoned when that checkpoint is due.
+// the next checkpoint, and it is cancelled when that checkpoint is due.
 #pragma once
 
 #include <cstdint>
@@ -72,8 +72,8 @@ class Compaction {
   std::uint64_t changed_bytes_;           // written by checkpoints since the last compaction
   bool checkpointed_while_full_ = false;  // the disk has been full since the last checkpoint
   Instant quiet_since_;   // the start of the last checkpoint, except those of an idle node
-  Duration min_quiet_{};  // grows with each abandoned copy, so that futile attempts end
-  bool may_abandon_ = false;
+  Duration min_quiet_{};  // grows with each cancelled copy, so that futile attempts end
+  bool may_cancel_ = false;
   std::optional<JobProgress> progress_;
   Instant started_at_{};
   Instant pause_until_{};

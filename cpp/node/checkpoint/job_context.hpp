@@ -4,10 +4,10 @@
 #include <cstdint>
 
 #include "kv/machine/state_machine.hpp"
+#include "node/change_ring.hpp"
 #include "node/log_writer.hpp"
 #include "node/ports.hpp"
 #include "node/quota.hpp"
-#include "replica/change_ring.hpp"
 #include "replica/replica.hpp"
 #include "storage/store.hpp"
 
@@ -20,7 +20,7 @@ struct JobContext {
   LogWriter& log;
   kv::StateMachine& state;
   replica::Replica& replica;
-  replica::ChangeRing& changes;
+  ChangeRing& changes;
   const Quota& quota;
 };
 

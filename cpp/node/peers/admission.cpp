@@ -3,7 +3,9 @@
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 
+#include <array>
 #include <cstdint>
+#include <string>
 #include <vector>
 
 #include "base/mutant.hpp"
@@ -11,23 +13,40 @@
 namespace kvcluster::node {
 namespace {
 
-// Only consecutive releases are tested in one cluster. The newer node enforces this.
-Status check_release_gap(const LocalMember& local, const replica::Hello& hello) {
-  const FeatureLevel newest = local.options().levels.newest;
-  if (hello.levels.newest + 1 >= newest) return {};
-  return fail(
-      ErrorCode::kWrongIdentity,
-      fmt::format("a rolling upgrade cannot skip a release: node {} supports feature levels "
-                  "up to {}, and node {} up to {}. First run the release with level {} on "
-                  "all nodes. See docs/runbooks/upgrades.md#compatibility-policy",
-                  hello.from.value(), hello.levels.newest, local.id().value(), newest,
-                  hello.levels.newest + 1));
+// The release that added each feature level, from the first one.
+constexpr std::array kReleases = {"0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0"};
+static_assert(kReleases.size() + 1 >= kSupportedLevels.newest);
+
+// Only consecutive releases run in one cluster, so a message needs a gate only until the release
+// after its own. The newer node enforces this.
+Status check_release_gap(const LocalMember& local, const replica::Hello& hello,
+                         FeatureLevel level) {
+  const auto refuse = [](const std::string& reason) {
+    return fail(ErrorCode::kWrongIdentity,
+                reason + ". See docs/runbooks/upgrades.md#compatibility-policy");
+  };
+  const FeatureLevel theirs = hello.levels.newest;
+  const FeatureLevel ours = local.options().levels.newest;
+  if (theirs + 1 < ours) {
+    return refuse(fmt::format(
+        "a rolling upgrade cannot skip a release: node {} runs version {}. First run "
+        "version {} on all nodes, including node {}",
+        hello.from.value(), kReleases.at(theirs - 1U), kReleases.at(theirs), local.id().value()));
+  }
+  // At the first level, 0.7.0 sends the retired message type 31. A new or repaired member replays
+  // the log, so its level may be an earlier one than the cluster's.
+  if (theirs != kFifthLevel || ours <= theirs || level > kFirstLevel || local.log_lost()) return {};
+  return refuse(fmt::format(
+      "node {} runs version 0.7.0, whose rolling upgrade needs at least feature level 2, "
+      "but the cluster is at level 1. Run 0.7.0 on all nodes, including node {}, and run "
+      "'kvcluster upgrade finish' first",
+      hello.from.value(), local.id().value()));
 }
 
 }  // namespace
 
-replica::Admission decide_admission(const LocalMember& local, const replica::Hello& hello) {
-  using enum replica::Admission::Verdict;
+Admission decide_admission(const LocalMember& local, const replica::Hello& hello) {
+  using enum Admission::Verdict;
   const raft::Core& core = local.replica()->core();
   // Check the feature level first, because an incompatible peer may misinterpret everything else.
   if (const Status supported = check_level(local, hello); !supported) {
@@ -38,7 +57,7 @@ replica::Admission decide_admission(const LocalMember& local, const replica::Hel
     if (member) return {kAccept, {}};
     return {kRefuse, member.error().context};
   }
-  auto admission = replica::admit(hello, local.id(), local.cluster_id(), core.configuration());
+  auto admission = admit(hello, local.id(), local.cluster_id(), core.configuration());
   // Any process can claim to be a member that has no data directory yet, or has lost it.
   if ((admission.verdict == kBind || admission.verdict == kReplace) &&
       hello.cluster_id == replica::kNoCluster && local.options().needs_peer_secret())
@@ -71,7 +90,7 @@ replica::Admission decide_admission(const LocalMember& local, const replica::Hel
 
 Status check_level(const LocalMember& local, const replica::Hello& hello) {
   const FeatureLevel level = local.replica()->core().configuration().level;
-  if (hello.levels.contains(level)) return check_release_gap(local, hello);
+  if (hello.levels.contains(level)) return check_release_gap(local, hello, level);
   return fail(ErrorCode::kWrongIdentity,
               fmt::format("the cluster is at feature level {}, but node {} supports levels {} to "
                           "{}. Run {} version there",
@@ -94,8 +113,8 @@ bool claims_membership(const LocalMember& local, const replica::Hello& hello) {
 
 bool has_lost_disk(const LocalMember& local, const replica::Hello& hello) {
   const raft::Configuration& members = local.replica()->core().configuration();
-  return replica::admit(hello, local.id(), local.cluster_id(), members).verdict ==
-         replica::Admission::Verdict::kReplace;
+  return admit(hello, local.id(), local.cluster_id(), members).verdict ==
+         Admission::Verdict::kReplace;
 }
 
 bool is_second_cluster(const LocalMember& local, const replica::Hello& hello) {

@@ -6,17 +6,16 @@
 #include <string>
 
 #include "base/result.hpp"
+#include "node/peers/bootstrap.hpp"
 #include "node/peers/local_member.hpp"
 #include "node/peers/peer_table.hpp"
-#include "replica/bootstrap.hpp"
 
 namespace kvcluster::node {
 
-// Extends replica::admit() to the cases in which this node's configuration is out of date.
-[[nodiscard]] replica::Admission decide_admission(const LocalMember& local,
-                                                  const replica::Hello& hello);
+// Extends admit() to the cases in which this node's configuration is out of date.
+[[nodiscard]] Admission decide_admission(const LocalMember& local, const replica::Hello& hello);
 // Errors: kWrongIdentity if the peer does not support the cluster's feature level
-// (base/feature_level.hpp), or is more than one release behind this node.
+// (base/feature_level.hpp), or its release is too old to run beside this one.
 [[nodiscard]] Status check_level(const LocalMember& local, const replica::Hello& hello);
 // Errors: kNotFound if this node is the leader and the peer is not in the committed configuration.
 [[nodiscard]] Status check_not_removed(const LocalMember& local, NodeId peer);

@@ -1,9 +1,8 @@
 // Before a single node with `peers` serves, it asks each of them whether it has another cluster.
 //
-// The question is a Hello that is bound, but names no cluster and no members. Version 0.5.0 takes
-// it for an empty node with a wrong list, so that it is not fenced and forms no cluster with the
-// sender. A node of any version refuses it with kBusy if it has a cluster without the sender,
-// unless that cluster is unused (LocalMember::is_unused()).
+// The question is a Hello that is bound, but names no cluster and no members. Every node refuses
+// it. The code is kBusy if the node has a cluster without the sender, unless that cluster is unused
+// (LocalMember::is_unused()).
 #pragma once
 
 #include <map>

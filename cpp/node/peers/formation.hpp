@@ -1,5 +1,5 @@
-// Forms or joins a cluster when the node starts empty. Wraps replica::Bootstrap, adding the
-// --bootstrap timeout and the status of join requests. replica/bootstrap.hpp defines the terms
+// Forms or joins a cluster when the node starts empty. Wraps Bootstrap, adding the
+// --bootstrap timeout and the status of join requests. node/peers/bootstrap.hpp defines the terms
 // genesis, offer and incarnation.
 #pragma once
 
@@ -9,9 +9,9 @@
 
 #include "base/result.hpp"
 #include "base/time.hpp"
+#include "node/peers/bootstrap.hpp"
 #include "node/peers/handler.hpp"
 #include "node/peers/local_member.hpp"
-#include "replica/bootstrap.hpp"
 
 namespace kvcluster::node {
 
@@ -28,7 +28,7 @@ class Formation {
   // Whether this node asks a listed peer that has refused it to be added to that peer's cluster.
   [[nodiscard]] bool may_ask_peers() const;
 
-  // These five do nothing unless active(). Errors: see replica::Bootstrap.
+  // These five do nothing unless active(). Errors: see Bootstrap.
   [[nodiscard]] Status on_peer_hello(Instant now, const replica::Hello& hello, bool first_contact);
   void on_peer_lost(NodeId peer);
   void on_cluster_found(NodeId peer);
@@ -43,7 +43,7 @@ class Formation {
   // Returns the accepted offer if it has a repair floor (GenesisOffer::floor), or null otherwise.
   // This node's votes are restricted until its log reaches that entry.
   [[nodiscard]] const replica::GenesisOffer* offer_with_floor() const;
-  // Errors: see replica::Bootstrap::status().
+  // Errors: see Bootstrap::status().
   [[nodiscard]] Status status() const { return bootstrap_ ? bootstrap_->status() : Status(); }
   // Whether the node is waiting for an existing cluster, and not for the members of a new one.
   [[nodiscard]] bool awaits_existing_cluster() const;
@@ -52,8 +52,8 @@ class Formation {
 
  private:
   PeersHandler& handler_;
-  replica::Bootstrap::Options options_;
-  std::optional<replica::Bootstrap> bootstrap_;
+  Bootstrap::Options options_;
+  std::optional<Bootstrap> bootstrap_;
   bool force_;
   bool may_join_;
   Instant force_at_ = Instant::max();

@@ -13,7 +13,7 @@
 namespace kvcluster::node {
 namespace {
 
-using Verdict = replica::Admission::Verdict;
+using Verdict = Admission::Verdict;
 
 // Rate limit of alive(), well below any election timeout.
 constexpr Duration kAliveInterval = std::chrono::milliseconds(20);
@@ -62,7 +62,14 @@ bool is_empty(const replica::Hello& hello) {
 bool is_same_but_for_progress(replica::Hello hello, const replica::Hello& earlier) {
   hello.term = earlier.term;
   hello.committed = earlier.committed;
+  hello.log_lost |= earlier.log_lost;  // the repair may have ended
   return hello == earlier;
+}
+
+bool sends_snapshot_to(const raft::Core& core, NodeId id) {
+  return std::ranges::any_of(core.status().peers, [id](const raft::PeerStatus& peer) {
+    return peer.id == id && peer.installing_snapshot;
+  });
 }
 
 // Whether a refusal is a normal step in a removal (kNotFound) or a join (kBusy).
@@ -163,8 +170,6 @@ replica::Hello Peers::hello_for(NodeId id) const {
 void Peers::link_up(Instant now, const replica::Hello& hello) {
   Peer* const peer = table_.find(hello.from);
   if (peer == nullptr) return;
-  if (probe_.asks(hello.from))  // version 0.5.0 accepts the question from a member
-    return probe_.on_answer(hello.from, hello.cluster_id != local_.cluster_id());
   peer->ask_to_join = false;
   peer->link_run_id = hello.run_id;
   peer->link_since = now;
@@ -185,8 +190,7 @@ void Peers::link_replaced(Instant now, NodeId id) {
   const Peer& peer = table_[id];
   if (!peer.introduced) return;
   on_switch(now, id, "packets were lost, so a new connection replaces the old one");
-  lost_.insert(id);
-  local_.replica()->peer_connected(now, *peer.hello);  // resends the entries in flight
+  local_.replica()->peer_connected(now, *peer.hello);  // resends the entries or chunk in flight
 }
 
 void Peers::link_refused(Instant now, NodeId id, const Error& reason) {
@@ -275,13 +279,14 @@ Status Peers::inbound_up(Instant now, const replica::Hello& hello) {
     return std::unexpected(unknown_.refuse(now, hello.from));
   }
   KV_TRY(check_not_clone(*peer, hello));
-  // A peer that discards its log for a second time sends the same Hello again.
-  const bool is_switch =
-      peer->introduced && !hello.log_lost && is_same_but_for_progress(hello, *peer->hello);
+  const bool is_switch = peer->introduced && is_same_but_for_progress(hello, *peer->hello);
   KV_TRY(admit(now, *peer, hello));
-  // This node's own messages are still on their way, and must not be sent again.
   if (is_switch) {
     on_switch(now, hello.from, "the peer has reconnected");
+    // This node's entries are still on their way, and are normally not sent again. But a peer that
+    // discards its log for a second time sends the same Hello, and a chunk's reply may be lost.
+    if (hello.log_lost || sends_snapshot_to(local_.replica()->core(), hello.from))
+      local_.replica()->peer_connected(now, *peer->hello);
     return {};
   }
   if (peer->inbound_run_id) {
@@ -327,7 +332,7 @@ Status Peers::received(Instant now, NodeId from, std::vector<replica::PeerMessag
   // Dropping messages is safe. Raft retransmits, and a forwarder notices the broken connection.
   if (!peer->connected) return {};
   const Verdict verdict = decide_admission(local_, *peer->hello).verdict;
-  if (verdict == Verdict::kBind && replica::has_leader_message(messages)) introduce(now, *peer);
+  if (verdict == Verdict::kBind && has_leader_message(messages)) introduce(now, *peer);
   if (!peer->introduced) return {};
   // The peer's data directory was replaced, or this node now leads without the peer's entries.
   if (verdict == Verdict::kRefuse) return admit(now, *peer, *peer->hello);
@@ -383,7 +388,7 @@ Status Peers::check_not_clone(Peer& peer, const replica::Hello& hello) {
 
 Status Peers::check_hello(Instant now, const Peer& peer, const replica::Hello& hello) {
   if (local_.replica() != nullptr) {
-    replica::Admission admission = decide_admission(local_, hello);
+    Admission admission = decide_admission(local_, hello);
     if (admission.verdict != Verdict::kRefuse) return {};
     if (claims_membership(local_, hello)) KV_TRY(check_not_removed(local_, hello.from));
     if (local_.replica()->core().configuration().find(hello.from) == nullptr && !hello.bound) {
@@ -401,7 +406,7 @@ Status Peers::admit(Instant now, Peer& peer, const replica::Hello& hello) {
   Status admitted = check_hello(now, peer, hello);
   if (!admitted) {
     if (!is_routine(admitted.error())) report_refusal(hello.from, peer, admitted.error().context);
-  } else if (!peer.hello || !replica::is_outdated(hello, *peer.hello)) {
+  } else if (!peer.hello || !is_outdated(hello, *peer.hello)) {
     peer.hello = hello;
   }
   return admitted;

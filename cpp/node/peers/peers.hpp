@@ -65,7 +65,6 @@ class Peers {
 
   // The same for the link to a join address, which is always refused. Its Hello is either a join
   // request or the question of ClusterProbe. An empty node answers that question with kNotFound.
-  // Version 0.6.0 answers it with kBusy even if it is unused, and never counts as empty.
   [[nodiscard]] replica::Hello hello_for(const std::string& address) const;
   void link_lost(const std::string& address, const std::string& reason);
   // Returns true if the next Hello is a join request, which the caller should send at once.

@@ -11,13 +11,16 @@
 namespace kvcluster::replica {
 
 void MemberAbsences::on_elected() {
-  served_before_term_ = std::max(own_.estimated_served_until(), voters_served_until_);
+  // A voter's time may come from the clock of an earlier term, which was ahead of this one.
+  served_before_term_ = std::min(std::max(own_.estimated_served_until(), voters_served_until_),
+                                 timekeeper_.time(context_.now));
   own_.on_elected(served_before_term_);
   members_.clear();
   majority_heard_at_ = next_report_ = context_.now;
 }
 
 void MemberAbsences::on_heard(NodeId peer, bool is_busy) {
+  heard_at_[peer] = context_.now;
   if (!context_.is_leader()) return;
   if (const auto found = members_.find(peer); found != members_.end())
     found->second.heard_until = context_.contact_until(is_busy);
@@ -32,8 +35,16 @@ void MemberAbsences::on_resumed(Duration stall) {
 }
 
 MemberAbsences::Member& MemberAbsences::member(NodeId id) {
-  const Member heard_now{context_.now, context_.now, time_with_majority_};
-  return members_.try_emplace(id, heard_now).first->second;
+  const auto [found, is_new] =
+      members_.try_emplace(id, Member{context_.now, context_.now, time_with_majority_});
+  if (is_new) found->second.is_unheard = !is_heard(id);
+  return found->second;
+}
+
+bool MemberAbsences::is_heard(NodeId id) const {
+  const auto found = heard_at_.find(id);
+  return found != heard_at_.end() && found->second != Instant{} &&
+         context_.now - found->second <= context_.service.limits.max_contact_gap;
 }
 
 void MemberAbsences::measure_majority_contact() {
@@ -56,25 +67,30 @@ bool MemberAbsences::check_contact(NodeId id, Instant majority_before) {
   const Instant heard_before = std::exchange(peer.checked_until, peer.heard_until);
   const bool had_outage = std::min(heard_before, majority_before) < recent;
   const bool has_outage = std::min(peer.heard_until, majority_heard_at_) < recent;
-  if (had_outage) {
+  const bool was_unheard = std::exchange(peer.is_unheard, peer.is_unheard && !is_heard(id));
+  const bool was_away = had_outage || was_unheard;
+  if (was_away) {
     peer.absence =
         std::min(OwnAbsence::kMaxAbsence, peer.absence + time_with_majority_ - peer.counted);
+  }
+  if (had_outage) {
     ++peer.sequence;
     if (!std::exchange(peer.needs_ack, true) && !accepts_writes_from(id)) {
       proposer_.decline(id);
       router_.decline(id);
     }
   }
-  if (had_outage || peer.heard_until != heard_before || peer.heard_until >= context_.now)
+  if (was_away || peer.heard_until != heard_before || peer.heard_until >= context_.now)
     peer.counted = time_with_majority_;
-  if (!own_.uses_reports() && !has_outage) on_ack(id, {own_.term(), peer.sequence});
-  return had_outage && !has_outage;
+  return was_away && !has_outage && !peer.is_unheard;
 }
 
 void MemberAbsences::advance(bool is_tick) {
-  if (!context_.is_leader()) return;
   const raft::Configuration& configuration = context_.core.configuration();
   const NodeId self = context_.options.raft.self;
+  context_.service.on_majority_heard(raft::quorum_value(
+      configuration, [&](NodeId id) { return id == self ? context_.now : heard_at_[id]; }));
+  if (!context_.is_leader()) return;
   const Instant recent = context_.now - context_.service.limits.max_contact_gap;
   const Instant majority_before = majority_heard_at_;
   measure_majority_contact();
@@ -98,8 +114,9 @@ void MemberAbsences::advance(bool is_tick) {
   for (const raft::Member& each : configuration.members) {
     if (each.id == self) continue;
     const bool has_returned = check_contact(each.id, majority_before);
-    if (!own_.uses_reports() || !(is_due || has_returned)) continue;
     const Member& peer = member(each.id);
+    const bool is_premature = peer.is_unheard && peer.sequence == ContactReport::kNewTerm;
+    if (is_premature || !(is_due || has_returned)) continue;
     context_.outbox.send(each.id, ContactReport{own_.term(), peer.needs_ack ? peer.sequence : 0,
                                                 peer.absence, own_.served_until(),
                                                 served_before_term_, peer.heard_until < recent});
@@ -115,12 +132,13 @@ void MemberAbsences::on_ack(NodeId from, const ContactAck& ack) {
   // absence if this leader committed a write and then failed.
   if (std::exchange(found->second.needs_ack, false)) next_report_ = Instant::min();
   found->second.absence = {};
+  found->second.is_unheard = false;
 }
 
 bool MemberAbsences::accepts_writes_from(NodeId id) const {
   if (mutated(Mutant::kStaleForwardAccepted)) return true;
   const auto found = members_.find(id);
-  return !own_.uses_reports() || (found != members_.end() && !found->second.needs_ack);
+  return found != members_.end() && !found->second.needs_ack;
 }
 
 Duration MemberAbsences::absence_of(NodeId id) const {

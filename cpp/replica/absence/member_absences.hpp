@@ -7,6 +7,9 @@
 // until the member has acknowledged the latest ContactReport. Links preserve order, so every write
 // that the leader then accepts was sent by a member that knew of its absence.
 //
+// A member that was silent when the term began may be in an earlier outage. Its silence in this
+// term counts however short it is, so it gets its first report only once it is heard.
+//
 // The leader measures all durations on its own clock.
 //
 // Invariant: an absence grows only by time in which the leader had contact with a majority.
@@ -54,9 +57,11 @@ class MemberAbsences {
     Duration absence{};
     std::uint64_t sequence = ContactReport::kNewTerm;  // rises whenever `absence` may have grown
     bool needs_ack = true;
+    bool is_unheard = false;  // since before this term
   };
 
   [[nodiscard]] Member& member(NodeId id);
+  [[nodiscard]] bool is_heard(NodeId id) const;
   void measure_majority_contact();
   // Returns true if an outage of the member has just ended.
   [[nodiscard]] bool check_contact(NodeId id, Instant majority_before);
@@ -67,6 +72,7 @@ class MemberAbsences {
   Router& router_;
   Proposer& proposer_;
   std::map<NodeId, Member> members_;
+  std::map<NodeId, Instant> heard_at_;  // in any role
   Instant majority_heard_at_;
   Duration time_with_majority_{};  // in total
   Instant next_report_;

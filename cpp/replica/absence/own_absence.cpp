@@ -39,8 +39,7 @@ WallMillis OwnAbsence::estimated_served_until() const {
 
 // The candidate may itself have been absent or restarted.
 void OwnAbsence::on_vote_request(NodeId candidate) {
-  if (uses_reports())
-    context_.outbox.send(candidate, ContactAck{.served_until = estimated_served_until()});
+  context_.outbox.send(candidate, ContactAck{.served_until = estimated_served_until()});
 }
 
 void OwnAbsence::on_elected(WallMillis served_until) {
@@ -79,13 +78,11 @@ void OwnAbsence::begin_term(Term term, WallMillis served_until) {
 }
 
 void OwnAbsence::act_if_long() {
-  // A slow disk or a busy machine causes shorter absences, which must not close connections.
-  constexpr Duration kMinLongAbsence = std::chrono::seconds(2);
   KV_CHECK(absence_in_term_ >= Duration::zero(), "the peer protocol has no negative durations");
   // No connection is older than this process.
   const Duration absence =
       std::min(absence_before_term_ + absence_in_term_, context_.now - started_at_);
-  if (absence <= std::max(kMinLongAbsence, context_.options.raft.election_timeout_max)) return;
+  if (absence <= context_.long_absence()) return;
   if (mutated(Mutant::kAbsenceIgnored)) return;
   context_.service.on_long_absence(context_.now, absence);
   absence_before_term_ = absence_in_term_ = {};

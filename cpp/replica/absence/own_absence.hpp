@@ -41,9 +41,6 @@ class OwnAbsence {
   [[nodiscard]] WallMillis served_until() const { return served_until_; }
   // Like served_until(), but falls back to the time of the last applied entry.
   [[nodiscard]] WallMillis estimated_served_until() const;
-  [[nodiscard]] bool uses_reports() const {
-    return context_.core.configuration().level >= kFourthLevel;
-  }
 
  private:
   void begin_term(Term term, WallMillis served_until);

@@ -10,9 +10,9 @@
 
 #include "kv/codec/command_entry.hpp"
 #include "kv/codec/request_format.hpp"
-#include "kv/error_line.hpp"
 #include "kv/machine/rehearsal.hpp"
 #include "replica/apply/apply_entry.hpp"
+#include "replica/apply/delayed_reply.hpp"
 
 namespace kvcluster::replica {
 namespace {
@@ -29,8 +29,7 @@ bool is_in_session(const raft::Entry& entry) {
 
 // A short request can replay a saved reply of many megabytes. The node of the client builds that
 // reply itself, and only for a client that is still there.
-bool needs_full_reply(const Options& options, const raft::Entry& entry, const Origin& writer) {
-  const bool in_session = is_in_session(entry);
+bool needs_full_reply(const Options& options, bool in_session, const Origin& writer) {
   return writer.is_local() ? options.wants_reply(writer.id, in_session) : !in_session;
 }
 
@@ -132,28 +131,32 @@ void Applier::prefetch(std::span<const raft::Entry> entries) const {
   context_.state.prefetch_entries(commands);
 }
 
-// A TTL runs from the entry's timestamp, but the holder of a lock counts it from the reply. The
-// delay is measured on the local clock, because the cluster time is underestimated after a pause.
+// The delay since this node sent the write is measured on the local clock, because the cluster time
+// is underestimated after a pause. A duplicate in a session adds the time since the original.
 kv::Reply Applier::apply_for(const raft::Entry& entry, Origin* writer) {
-  const bool needs_reply = writer != nullptr && needs_full_reply(context_.options, entry, *writer);
+  const bool in_session = writer != nullptr && is_in_session(entry);
+  const bool needs_reply =
+      writer != nullptr && needs_full_reply(context_.options, in_session, *writer);
   const auto apply = [&] {
     kv::Reply result = measure_and_apply(entry, writer, needs_reply);
     if (auto* observer = context_.options.observer)
       observer->on_applied(entry.id(), needs_reply ? &result : nullptr);
     return result;
   };
-  if (!needs_reply || !context_.service.is_overdue(writer->sent_at)) return apply();
-  const Duration delay = context_.now - writer->sent_at;
-  if (delay <= kMaxReplyDelay || is_in_session(entry)) return apply();
+  if (writer == nullptr) return apply();
+  const Duration waited =
+      context_.service.is_overdue(writer->sent_at) ? context_.now - writer->sent_at : Duration{};
+  if (!in_session && (!needs_reply || waited <= kMaxReplyDelay)) return apply();
+  kv::StateMachine& state = context_.state;
   kv::Reply result;
-  const auto expiry = context_.state.first_expiry_of_new_keys([&] { result = apply(); });
-  const WallMillis stamp = kv::decode_command_entry(entry.payload.view()).value().time;
-  const auto delay_ms = static_cast<WallMillis>(delay / std::chrono::milliseconds(1));
-  if (!expiry || *expiry >= stamp + 2 * delay_ms) return result;
-  return kv::Reply::error(kv::error_line(
-      "UNCERTAIN", {{"index", entry.index.value()}},
-      "the write was applied, but an outage delayed this reply by over half the TTL of a key that "
-      "it created. The key may have expired, so do not rely on it as a lock."));
+  if (in_session) result = apply();
+  const kv::Deadlines deadlines =
+      in_session ? state.session_deadlines() : state.deadlines_set_by([&] { result = apply(); });
+  if (deadlines.empty()) return result;
+  const Duration delay =
+      waited + std::chrono::milliseconds(state.cluster_time() - deadlines.set_at);
+  return delayed_reply_error(deadlines, delay, in_session, context_.long_absence())
+      .value_or(std::move(result));
 }
 
 kv::Reply Applier::measure_and_apply(const raft::Entry& entry, Origin* writer, bool needs_reply) {

@@ -9,7 +9,7 @@
 #include "replica/apply/divergence_check.hpp"
 #include "replica/clock/purge_schedule.hpp"
 #include "replica/context/context.hpp"
-#include "replica/reads/sequencer.hpp"
+#include "replica/ordering/sequencer.hpp"
 #include "replica/routing/forward_outcomes.hpp"
 #include "replica/writes/responder.hpp"
 

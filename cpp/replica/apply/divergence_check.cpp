@@ -4,17 +4,28 @@
 
 namespace kvcluster::replica {
 
-std::optional<ChecksumReport> DivergenceCheck::open(const kv::Digests& own) {
-  if (comparison_ && comparison_->own.index == own.index) return std::nullopt;
-  comparison_ = Comparison{{own.index, own.history, own.state}, {}};
-  return comparison_->own;
+std::vector<Outgoing> DivergenceCheck::compare(const kv::Digests& own,
+                                               const raft::Configuration& members) {
+  status_.differs_from_leader = false;
+  if (!comparison_ || comparison_->own.index != own.index)
+    comparison_ = Comparison{{own.index, own.history, own.state}, {}};
+  std::vector<Outgoing> reports;
+  for (const raft::Member& member : members.members) {
+    if (member.id != self_ && !comparison_->others.contains(member.id))
+      reports.push_back({member.id, comparison_->own});
+  }
+  return reports;
 }
 
-std::optional<ChecksumReport> DivergenceCheck::open_if_due(Instant now, Duration interval,
-                                                           const kv::StateMachine& state) {
-  if (!is_due(now)) return std::nullopt;
+bool DivergenceCheck::begin_round(Instant now, Duration interval) {
+  if (!is_due(now)) return false;
   next_attempt_ = now + interval;
-  return open(state.digests());
+  return true;
+}
+
+void DivergenceCheck::on_connected(NodeId member) {
+  if (comparison_) comparison_->others.erase(member);
+  next_attempt_ = Instant::min();
 }
 
 std::vector<Outgoing> DivergenceCheck::on_follower_report(NodeId from, const ChecksumReport& report,
@@ -64,10 +75,11 @@ std::optional<Outgoing> DivergenceCheck::reply_to_query(const kv::StateMachine& 
   const kv::Digests own = state.digests();
   last_report_ = ChecksumReport{own.index, own.history, own.state};
   ++status_.comparisons;
-  if (*last_report_ == query.checksums) {
-    status_.verified = std::max(status_.verified, own.index);
-  } else {
+  status_.differs_from_leader = *last_report_ != query.checksums;
+  if (status_.differs_from_leader) {
     ++status_.mismatches;
+  } else {
+    status_.verified = std::max(status_.verified, own.index);
   }
   return Outgoing{query.leader, *last_report_};
 }

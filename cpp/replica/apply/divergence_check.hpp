@@ -4,7 +4,8 @@
 // The leader sends its checksums at an applied index. Each follower replies with its own when it
 // reaches that index. The checksums that a majority shares are authoritative, and the leader sends
 // them as a *verdict* to any member that differs. An incomplete comparison does not count as a
-// success.
+// success. The leader repeats its checksums to each member that has not replied on its current
+// connection, so a member that returns is checked even if the index stays the same.
 #pragma once
 
 #include <cstdint>
@@ -16,7 +17,7 @@
 #include "base/ids.hpp"
 #include "kv/machine/state_machine.hpp"
 #include "replica/peer_message.hpp"
-#include "replica/replica.hpp"
+#include "replica/status.hpp"
 
 namespace kvcluster::replica {
 
@@ -26,18 +27,19 @@ class DivergenceCheck {
 
   explicit DivergenceCheck(NodeId self) : self_(self) {}
 
-  // Leader: starts a comparison at the current index and returns the report to broadcast. Returns
-  // nullopt if that index was already compared.
-  [[nodiscard]] std::optional<ChecksumReport> open(const kv::Digests& own);
-  // Leader: starts a comparison every `interval`.
-  [[nodiscard]] std::optional<ChecksumReport> open_if_due(Instant now, Duration interval,
-                                                          const kv::StateMachine& state);
+  // Leader: compares at the index of `own`. Returns the report for each member that owes a reply.
+  [[nodiscard]] std::vector<Outgoing> compare(const kv::Digests& own,
+                                              const raft::Configuration& members);
+  // Leader: returns true every `interval`, when compare() must be called.
+  [[nodiscard]] bool begin_round(Instant now, Duration interval);
   [[nodiscard]] bool is_due(Instant now) const { return now >= next_attempt_; }
   // Leader: handles a follower's report and returns the verdicts to send. Learners are checked too,
   // but do not count toward the quorum.
   [[nodiscard]] std::vector<Outgoing> on_follower_report(NodeId from, const ChecksumReport& report,
                                                          const raft::Configuration& members);
-  // Abandons the comparison when this node steps down.
+  // Leader: forgets the member's reply, because it may have other data now, or have lost a verdict.
+  void on_connected(NodeId member);
+  // Cancels the comparison when this node steps down.
   void close() { comparison_.reset(); }
 
   // Follower: handles the leader's report. Returns the reply if the state is at that index. If the

@@ -59,7 +59,7 @@ std::uint64_t Timekeeper::script_time_us(WallMillis timestamp) {
 }
 
 void Timekeeper::announce_time() {
-  if (context_.state.level() < kThirdLevel || announced_time_us_ == last_time_us_) return;
+  if (announced_time_us_ == last_time_us_) return;
   announced_time_us_ = last_time_us_;
   context_.broadcast(TimeUsed{last_time_us_});
 }

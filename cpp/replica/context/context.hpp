@@ -8,7 +8,8 @@
 #include "replica/context/outbox.hpp"
 #include "replica/context/rehearser.hpp"
 #include "replica/context/stopwatch.hpp"
-#include "replica/replica.hpp"
+#include "replica/options.hpp"
+#include "replica/service_state.hpp"
 
 namespace kvcluster::replica {
 
@@ -65,6 +66,10 @@ struct Context {
   // Returns how long a message counts as contact. A busy peer gets as much time as Raft gives it.
   [[nodiscard]] Instant contact_until(bool is_busy) const {
     return now + (is_busy ? options.raft.disk_stall_timeout : Duration{});
+  }
+  // A longer absence is long. A slow disk or a busy machine causes shorter ones.
+  [[nodiscard]] Duration long_absence() const {
+    return std::max<Duration>(std::chrono::seconds(2), options.raft.election_timeout_max);
   }
   [[nodiscard]] Instant request_deadline() const { return now + options.request_timeout; }
   [[nodiscard]] Instant leader_deadline() const { return now + options.election_wait; }

@@ -66,7 +66,7 @@ void Outbox::refuse(const Origin& origin, kv::Reply error) {
        ForwardReply{origin.id, ForwardOutcome::kRefused, {}, Slice::of(std::move(encoded))});
 }
 
-void Outbox::abandon(const Origin& origin, Outcome outcome, Index index) {
+void Outbox::report_outcome(const Origin& origin, Outcome outcome, Index index) {
   if (origin.is_local()) {
     complete(origin, outcome, index, kv::Reply::nil());
   } else if (outcome == Outcome::kUncertain) {
@@ -77,8 +77,7 @@ void Outbox::abandon(const Origin& origin, Outcome outcome, Index index) {
 }
 
 void Outbox::report_execution(const Origin& origin) {
-  if (!origin.is_local() && origin.execution_time > Duration::zero() &&
-      state_.level() >= kThirdLevel)
+  if (!origin.is_local() && origin.execution_time > Duration::zero())
     send(origin.node, ExecutionReport{origin.id, origin.execution_time});
 }
 

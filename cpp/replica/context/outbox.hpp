@@ -10,8 +10,9 @@
 #include <utility>
 #include <vector>
 
+#include "kv/machine/state_machine.hpp"
 #include "replica/context/origin.hpp"
-#include "replica/replica.hpp"
+#include "replica/output.hpp"
 
 namespace kvcluster::replica {
 
@@ -48,7 +49,7 @@ class Outbox {
   }
   // Completes a request without a result. Requires: `outcome` is kUncertain, kNotLeader or
   // kNoLeader.
-  void abandon(const Origin& origin, Outcome outcome, Index index = {});
+  void report_outcome(const Origin& origin, Outcome outcome, Index index = {});
 
   // Sends the execution time of a forwarded write to its node.
   void report_execution(const Origin& origin);

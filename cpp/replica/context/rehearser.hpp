@@ -18,7 +18,7 @@
 
 #include "replica/cold_wait.hpp"
 #include "replica/context/origin.hpp"
-#include "replica/replica.hpp"
+#include "replica/options.hpp"
 #include "script/lua_engine.hpp"
 
 namespace kvcluster::replica {

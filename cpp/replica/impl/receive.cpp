@@ -35,7 +35,7 @@ void Replica::Impl::on_forward(NodeId from, Forward forward, std::uint64_t conne
   origin.awaits_commit = awaits_commit;
   if (!context.is_leader() || forward.term != core.term() || hash_check.status().diverged ||
       !absences.accepts_writes_from(from)) {
-    return outbox.abandon(origin, Outcome::kNotLeader);
+    return outbox.report_outcome(origin, Outcome::kNotLeader);
   }
   const std::size_t bytes = forward.request.size();
   if (bytes > kMaxRequestBytes) return outbox.refuse(origin, too_large(bytes));
@@ -75,13 +75,11 @@ Status Replica::receive(Instant now, NodeId from, PeerMessage message) {
   } else if (const auto* reply = std::get_if<ForwardReply>(&message)) {
     self.forwarded.on_reply(from, *reply);
   } else if (const auto* execution = std::get_if<ExecutionReport>(&message)) {
-    self.forwarder.set_execution_time(from, *execution);
+    self.sent.set_execution_time(from, *execution);
   } else if (const auto* request = std::get_if<ReadIndexRequest>(&message)) {
     if (const auto announce = self.read_index.on_request(from, *request)) self.step(*announce);
   } else if (const auto* read_index = std::get_if<ReadIndexReply>(&message)) {
     self.read_index.on_reply(*read_index);
-  } else if (const auto* untimed = std::get_if<UntimedReadIndexReply>(&message)) {
-    self.read_index.on_reply(*untimed);
   } else if (const auto* report = std::get_if<ChecksumReport>(&message)) {
     self.on_state_hash_report(from, *report);
   } else if (const auto* verdict = std::get_if<ChecksumVerdict>(&message)) {

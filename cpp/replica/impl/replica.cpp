@@ -81,6 +81,7 @@ Output Replica::end_iteration(Instant now, WallMillis wall) {
     self.step(raft::AnnounceCommit{node});
   self.compare_checksums();
   self.report_applied();
+  self.measure_stalls();
 
   self.applier.report_write_stall();
   const bool is_applying = !self.applier.empty() && !self.options.apply_must_wait();
@@ -136,6 +137,7 @@ void Replica::peer_connected(Instant now, const Hello& hello) {
   impl_->at(now).step(raft::PeerConnected{hello.from, hello.priority, hello.log_lost, hello.run_id,
                                           hello.log_end, hello.term});
   if (!impl_->context.is_leader()) return;
+  impl_->hash_check.on_connected(hello.from);
   impl_->outbox.send(hello.from, impl_->timekeeper.report(impl_->core.term()));
 }
 
@@ -175,6 +177,7 @@ void Replica::peer_lost(Instant now, NodeId peer) {
 
 void Replica::peer_switched(Instant now, NodeId peer) {
   impl_->at(now).forwarded.on_peer_lost(peer);
+  impl_->hash_check.on_connected(peer);
 }
 
 void Replica::checkpointed(Instant now, Index through) {
@@ -257,11 +260,13 @@ std::uint64_t Replica::next_time_us(Instant now) const {
 DurableIndices Replica::durable_indices() const { return impl_->read_index.durable_indices(); }
 
 std::size_t Replica::pending_requests() const {
-  return impl_->sequencer.size() + impl_->unrouted.all().size() + impl_->forwarder.size() +
-         impl_->proposer.dry_run_queue().size() + impl_->responder.size();
+  return impl_->sequencer.size() + impl_->unrouted.all().size() + impl_->waiting.all().size() +
+         impl_->sent.size() + impl_->proposer.dry_run_queue().size() + impl_->responder.size();
 }
 
 std::optional<std::string> Replica::quota_error() const { return impl_->proposer.quota_error(); }
-std::uint64_t Replica::max_data_bytes() const { return impl_->proposer.quota().max_data_bytes(); }
+std::uint64_t Replica::max_data_bytes() const {
+  return state().keyspace().max_data_bytes().value_or(impl_->options.max_data_bytes);
+}
 
 }  // namespace kvcluster::replica

@@ -11,13 +11,14 @@
 
 #include "base/check.hpp"
 #include "base/random.hpp"
-#include "replica/absence/abandoned_pops.hpp"
 #include "replica/absence/member_absences.hpp"
+#include "replica/absence/redeliveries.hpp"
 #include "replica/apply/applier.hpp"
 #include "replica/apply/apply_lag.hpp"
 #include "replica/apply/divergence_check.hpp"
 #include "replica/clock/timekeeper.hpp"
 #include "replica/reads/usage_reporter.hpp"
+#include "replica/replica.hpp"
 #include "replica/routing/router.hpp"
 #include "replica/writes/proposer.hpp"
 #include "replica/writes/responder.hpp"
@@ -53,7 +54,7 @@ struct Replica::Impl {
         core(options_in.raft, std::move(restored), seed, start, options_in.log_cache),
         state(machine),
         read_index(context, timekeeper, first_message_id(seed, start)),
-        forwarder(first_message_id(seed, start)) {}
+        sent(first_message_id(seed, start)) {}
 
   Impl& at(Instant time) {
     now = time;
@@ -130,7 +131,7 @@ struct Replica::Impl {
     if (!can_evaluate && !proposer.dry_run_queue().empty()) return;
     append(proposer.due_evictions());
     append(timekeeper.due_purges());
-    append(abandoned_pops.due_redeliveries());
+    append(redeliveries.due_redeliveries());
   }
 
   std::optional<kv::Reply> read(BytesView request, const kv::ReadTime& time) {
@@ -142,8 +143,16 @@ struct Replica::Impl {
     // Compare only when the leader has applied all committed entries. Otherwise a follower could
     // already be past the index to compare.
     if (!core.ready() || !applier.empty()) return;
-    const auto report = hash_check.open_if_due(now, options.raft.heartbeat_interval, state);
-    if (report) context.broadcast(*report);
+    if (!hash_check.begin_round(now, options.raft.heartbeat_interval)) return;
+    for (Outgoing& query : hash_check.compare(state.digests(), core.configuration()))
+      outbox.send(query.to, std::move(query.message));
+  }
+
+  void measure_stalls() {
+    const Index last = core.last_index();
+    service.commit_stall.observe(now, core.commit_index(),
+                                 core.commit_index() < last || options.writes_must_wait());
+    service.sync_stall.observe(now, core.durable_index(), core.durable_index() < last);
   }
 
   void report_applied() {
@@ -187,14 +196,15 @@ struct Replica::Impl {
   ReadIndex read_index;
   Sequencer sequencer{context, timekeeper, read_index, std::bind_front(&Impl::read, this)};
   UnroutedWrites unrouted{context};
-  Forwarder forwarder;
-  Retries retries{context, forwarder, unrouted};
-  ForwardOutcomes forwarded{context, forwarder, retries};
-  Router router{context, unrouted, forwarder, retries, forwarded};
+  WaitingWrites waiting;
+  SentWrites sent;
+  Retries retries{context, unrouted, waiting, sent};
+  ForwardOutcomes forwarded{context, sent, retries};
+  Router router{context, unrouted, waiting, sent, retries, forwarded};
   Proposer proposer{context, timekeeper, scripts};
   OwnAbsence own_absence{context, timekeeper, forwarded};
   MemberAbsences absences{context, timekeeper, own_absence, router, proposer};
-  AbandonedPops abandoned_pops{context, timekeeper, absences};
+  Redeliveries redeliveries{context, timekeeper, absences};
   Responder responder{context, retries};
   Applier applier{context, sequencer, responder, forwarded, hash_check, timekeeper.purges()};
 

@@ -52,10 +52,7 @@ std::optional<raft::AnnounceCommit> ReadIndex::on_request(NodeId from, ReadIndex
 }
 
 void ReadIndex::send_reply(NodeId follower, std::uint64_t id, Index index, WallMillis time) {
-  ReadIndexReply reply{id, index, durable_indices()};
-  if (context_.core.configuration().level == kFirstLevel)
-    return context_.outbox.send(follower, UntimedReadIndexReply{std::move(reply)});
-  reply.time = time;
+  ReadIndexReply reply{id, index, durable_indices(), time};
   if (mutated(Mutant::kReadIndexWithoutTime)) reply.time = 0;
   context_.outbox.send(follower, std::move(reply));
 }

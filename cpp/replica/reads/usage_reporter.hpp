@@ -28,7 +28,7 @@ class UsageReporter {
     next_report_ = context_.now + context_.options.raft.heartbeat_interval;
     Bytes report = usage.take_report();
     const NodeId leader = context_.core.leader();
-    if (context_.is_leader() || leader == kNoNode || context_.state.level() < kSecondLevel) return;
+    if (context_.is_leader() || leader == kNoNode) return;
     if (mutated(Mutant::kFollowerReadsUnreported)) return;
     context_.outbox.send(leader, UsageReport{Slice::of(std::move(report))});
   }

@@ -35,7 +35,8 @@ bool is_late_while_waiting(const Context& context, const QueuedWrite& write) {
 
 }  // namespace
 
-void drop_abandoned_writes(const Context& context, Forwarder& forwarder, UnroutedWrites& unrouted) {
+void drop_abandoned_writes(const Context& context, UnroutedWrites& unrouted, WaitingWrites& waiting,
+                           SentWrites& sent) {
   if (mutated(Mutant::kAbandonedWriteRuns)) return;
   absl::flat_hash_map<std::uint64_t, bool> hang_ups;  // of the connections with a delayed write
   bool has_dropped = false;
@@ -51,10 +52,10 @@ void drop_abandoned_writes(const Context& context, Forwarder& forwarder, Unroute
     if (!((is_late || follows_delayed_write) && has_hung_up()) &&
         !context.service.is_abandoned(write.origin.arrived_at, has_hung_up))
       return false;
-    context.outbox.abandon(write.origin, Outcome::kNoLeader);
+    context.outbox.report_outcome(write.origin, Outcome::kNoLeader);
     return has_dropped = true;
   };
-  std::ignore = forwarder.take_waiting_if([&](QueuedWrite& write) {
+  std::ignore = waiting.take_if([&](QueuedWrite& write) {
     return drop(write, write.is_late |= is_late_while_waiting(context, write));
   });
   unrouted.erase_if([&](const QueuedWrite& write) {
@@ -62,7 +63,7 @@ void drop_abandoned_writes(const Context& context, Forwarder& forwarder, Unroute
   });
   if (!has_dropped) return;
   // The leader may still decline the writes that these connections have in flight.
-  forwarder.mark_sent_late([&](const QueuedWrite& write) {
+  sent.mark_late([&](const QueuedWrite& write) {
     const auto answer = hang_ups.find(write.origin.connection);
     return answer != hang_ups.end() && answer->second;
   });

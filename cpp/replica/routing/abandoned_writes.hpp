@@ -1,9 +1,14 @@
 // Drops the queued writes of clients that have hung up, before these writes leave the node.
 //
-// Besides the abandoned writes (service_state.hpp), it drops those that are *late*. The service
-// state does not show every delay: a former leader can still be in contact, and the input of a
-// pause is read over several iterations. A write is late if it has waited and has arrived just
-// after an outage, or if it has waited long for a leader.
+// It drops a write that is overdue or late (service_state.hpp). The node's own outages do not show
+// every delay: a former leader can still be in contact, and the input of a pause is read over
+// several iterations. A write is late, and stays so, in these cases:
+//
+//   - It has waited for a leader for as long as an outage or an election takes.
+//   - It has arrived just after an outage, and could not leave the node at once.
+//   - A new leader has replaced its entry, or has taken over without it after
+//   Options::election_wait.
+//   - It was in flight when a later write of its connection was dropped.
 //
 // The later writes of such a client are dropped too. The sequencer drops those that have not
 // started, so the writes that are applied form a prefix of the pipeline. The node's own requests
@@ -11,11 +16,12 @@
 #pragma once
 
 #include "replica/context/context.hpp"
-#include "replica/routing/forwarder.hpp"
+#include "replica/routing/sent_writes.hpp"
 #include "replica/routing/unrouted_writes.hpp"
 
 namespace kvcluster::replica {
 
-void drop_abandoned_writes(const Context& context, Forwarder& forwarder, UnroutedWrites& unrouted);
+void drop_abandoned_writes(const Context& context, UnroutedWrites& unrouted, WaitingWrites& waiting,
+                           SentWrites& sent);
 
 }  // namespace kvcluster::replica

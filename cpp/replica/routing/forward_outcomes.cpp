@@ -27,7 +27,7 @@ bool ForwardOutcomes::may_be_outdated(Instant delayed_since) const {
 }
 
 void ForwardOutcomes::on_reply(NodeId from, const ForwardReply& reply) {
-  const QueuedWrite* const write = forwarder_.find_sent_to(from, reply.id);
+  const QueuedWrite* const write = sent_.find_sent_to(from, reply.id);
   if (reply.outcome != ForwardOutcome::kReplied || write == nullptr || !write->is_tagged)
     return use_reply(from, reply);
   const Instant sent_at = write->origin.sent_at;
@@ -49,13 +49,12 @@ void ForwardOutcomes::release_replies(Instant due_by) {
 
 void ForwardOutcomes::on_snapshot_installed() {
   release_replies(Instant::max());
-  give_up(forwarder_.on_snapshot_installed());
+  give_up(sent_.on_snapshot_installed());
 }
 
 void ForwardOutcomes::use_reply(NodeId from, const ForwardReply& reply) {
-  if (reply.outcome == ForwardOutcome::kUncertain && forwarder_.mark_in_doubt(from, reply.id))
-    return;
-  auto write = forwarder_.take_replied(from, reply.id);
+  if (reply.outcome == ForwardOutcome::kUncertain && sent_.mark_in_doubt(from, reply.id)) return;
+  auto write = sent_.take_replied(from, reply.id);
   if (!write) return;  // already completed from the log, or timed out
   if (reply.outcome == ForwardOutcome::kNotLeader)
     return retries_.on_declined(from, *std::move(write));
@@ -68,18 +67,17 @@ void ForwardOutcomes::use_reply(NodeId from, const ForwardReply& reply) {
   if (reply.outcome == ForwardOutcome::kReplied && result) {
     context_.outbox.reply(origin, *std::move(result), reply.index);
   } else {
-    context_.outbox.abandon(origin, Outcome::kUncertain, reply.index);
+    context_.outbox.report_outcome(origin, Outcome::kUncertain, reply.index);
   }
   executed_.add(origin);
 }
 
 void ForwardOutcomes::on_not_sent(NodeId to, std::uint64_t forward_id) {
-  if (auto write = forwarder_.take_replied(to, forward_id))
-    retries_.on_declined(to, *std::move(write));
+  if (auto write = sent_.take_replied(to, forward_id)) retries_.on_declined(to, *std::move(write));
 }
 
 std::optional<std::uint64_t> ForwardOutcomes::forward_id_of(const raft::Entry& entry) const {
-  if (!forwarder_.has_sent() || entry.kind != raft::EntryKind::kCommand) return std::nullopt;
+  if (sent_.empty() || entry.kind != raft::EntryKind::kCommand) return std::nullopt;
   const kv::CommandEntry logged = logged_command(entry);
   if (logged.sender != context_.options.raft.self) return std::nullopt;
   return logged.forward_id;
@@ -87,15 +85,15 @@ std::optional<std::uint64_t> ForwardOutcomes::forward_id_of(const raft::Entry& e
 
 Origin* ForwardOutcomes::writer_of(const raft::Entry& entry) {
   const auto id = forward_id_of(entry);
-  return id ? forwarder_.find(entry.term, *id) : nullptr;
+  return id ? sent_.find(entry.term, *id) : nullptr;
 }
 
 void ForwardOutcomes::on_applied(const raft::Entry& entry, kv::Reply& result) {
   const auto id = forward_id_of(entry);
   if (!id) return;
-  if (forwarder_.has_in_doubt() && logged_command(entry).request.empty())  // a fence
-    on_skipped(forwarder_.take_skipped(entry.term, *id));
-  if (const auto write = forwarder_.take_applied(entry.term, *id)) {
+  if (sent_.has_in_doubt() && logged_command(entry).request.empty())  // a fence
+    on_skipped(sent_.take_skipped(entry.term, *id));
+  if (const auto write = sent_.take_applied(entry.term, *id)) {
     held_replies_.remove(*id);
     executed_.add(write->origin);
     context_.outbox.reply(write->origin, std::move(result), entry.index);
@@ -124,19 +122,18 @@ void ForwardOutcomes::give_up(std::vector<QueuedWrite> writes) {
       continue;
     }
     executed_.add(write.origin);
-    context_.outbox.abandon(write.origin, Outcome::kUncertain);
+    context_.outbox.report_outcome(write.origin, Outcome::kUncertain);
   }
 }
 
 void ForwardOutcomes::expire() {
   release_replies(context_.now);
-  give_up(forwarder_.take_expired_sent(context_.timeouts.cutoff(context_.now)));
+  give_up(sent_.take_expired(context_.timeouts.cutoff(context_.now)));
   executed_.prune(context_.now);
 }
 
 Instant ForwardOutcomes::next_deadline() const {
-  return std::min(context_.timeouts.extended(forwarder_.next_reply_deadline()),
-                  held_replies_.next_deadline());
+  return std::min(context_.timeouts.extended(sent_.next_deadline()), held_replies_.next_deadline());
 }
 
 }  // namespace kvcluster::replica

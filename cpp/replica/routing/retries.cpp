@@ -16,8 +16,8 @@ namespace kvcluster::replica {
 void Retries::retry(QueuedWrite write) {
   if (!context_.is_leader() && context_.core.leader() != kNoNode &&
       !write.may_be_forwarded(context_.options)) {
-    context_.outbox.abandon(write.origin, Outcome::kNotLeader);
-  } else if (forwarder_.size() >= context_.options.max_pending_requests) {
+    context_.outbox.report_outcome(write.origin, Outcome::kNotLeader);
+  } else if (waiting_.all().size() + sent_.size() >= context_.options.max_pending_requests) {
     context_.outbox.refuse(write.origin,
                            kv::Reply::error("TRYAGAIN too many commands are waiting for a leader",
                                             LimitKind::kWaitingRequests));
@@ -31,8 +31,8 @@ void Retries::requeue(QueuedWrite write) {
            "only a leader may queue a write from a peer");
   // Without this limit, a write that stalls a leader until an election would depose every leader.
   if (context_.now >= context_.timeouts.extended(write.origin.retry_deadline))
-    return context_.outbox.abandon(write.origin, Outcome::kNoLeader);
-  forwarder_.enqueue(std::move(write));
+    return context_.outbox.report_outcome(write.origin, Outcome::kNoLeader);
+  waiting_.add(std::move(write));
 }
 
 // The leader is transferring leadership, overloaded, deposed or unreachable. An immediate retry
@@ -51,7 +51,7 @@ Instant Retries::extended_if_led(Instant deadline) const {
 void Retries::expire() {
   const Instant now = context_.now;
   if (now < next_expiry()) return;
-  drop_abandoned_writes(context_, forwarder_, unrouted_);
+  drop_abandoned_writes(context_, unrouted_, waiting_, sent_);
   const bool has_leader = context_.service.has_leader();
   absl::flat_hash_map<std::uint64_t, ClientWait> waits;
   const auto has_expired = [&](const QueuedWrite& write) {
@@ -66,18 +66,18 @@ void Retries::expire() {
     next_client_check_ = now + context_.options.raft.heartbeat_interval;
     return false;
   };
-  for (const QueuedWrite& write : forwarder_.take_waiting_if(has_expired))
-    context_.outbox.abandon(write.origin, Outcome::kNoLeader);
+  for (const QueuedWrite& write : waiting_.take_if(has_expired))
+    context_.outbox.report_outcome(write.origin, Outcome::kNoLeader);
 }
 
 Instant Retries::next_expiry() const {
-  if (!forwarder_.has_waiting()) return Instant::max();
-  const Instant first = extended_if_led(forwarder_.next_leader_deadline());
+  if (waiting_.empty()) return Instant::max();
+  const Instant first = extended_if_led(waiting_.next_deadline());
   return std::min(std::max(first, next_client_check_), context_.service.unavailable_from());
 }
 
 Instant Retries::next_deadline() const {
-  const bool resumes = forwarder_.has_waiting() && is_backing_off();
+  const bool resumes = !waiting_.empty() && is_backing_off();
   return std::min(next_expiry(), resumes ? backoff_until_ : Instant::max());
 }
 

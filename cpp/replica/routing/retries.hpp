@@ -1,17 +1,18 @@
-// Decides whether a write may wait for another attempt, and for how long. The writes wait in the
-// Forwarder. How long they wait for a leader depends on their client (ClientWait).
+// Decides whether a write may wait for another attempt, and for how long. How long it waits
+// for a leader depends on its client (ClientWait).
 #pragma once
 
 #include "replica/context/context.hpp"
-#include "replica/routing/forwarder.hpp"
+#include "replica/routing/sent_writes.hpp"
 #include "replica/routing/unrouted_writes.hpp"
 
 namespace kvcluster::replica {
 
 class Retries {
  public:
-  Retries(const Context& context, Forwarder& forwarder, UnroutedWrites& unrouted)
-      : context_(context), forwarder_(forwarder), unrouted_(unrouted) {}
+  Retries(const Context& context, UnroutedWrites& unrouted, WaitingWrites& waiting,
+          SentWrites& sent)
+      : context_(context), unrouted_(unrouted), waiting_(waiting), sent_(sent) {}
 
   // Queues the write or fails it. Requires: no earlier attempt of the write can be applied.
   void retry(QueuedWrite write);
@@ -31,8 +32,9 @@ class Retries {
   [[nodiscard]] Instant next_expiry() const;
 
   Context context_;
-  Forwarder& forwarder_;
   UnroutedWrites& unrouted_;
+  WaitingWrites& waiting_;
+  SentWrites& sent_;
   Instant backoff_until_{};      // of forwarding
   Instant next_client_check_{};  // when the waiting clients are asked again
 };

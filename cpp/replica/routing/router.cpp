@@ -11,7 +11,7 @@
 
 namespace kvcluster::replica {
 
-std::vector<QueuedWrite> Router::route(Forwarder::Connections blocked) {
+std::vector<QueuedWrite> Router::route(Connections blocked) {
   if (context_.now >= former_leader_deadline_) {
     former_leader_deadline_ = Instant::max();
     outcomes_.on_former_leaders_lost();
@@ -32,10 +32,9 @@ std::vector<QueuedWrite> Router::route(Forwarder::Connections blocked) {
 
 // Adds the connections with a forwarded write that may still need a retry to `held`, and queues the
 // new writes of all held connections.
-void Router::hold_connections(Forwarder::Connections& held) {
-  if (former_leader_deadline_ != Instant::max() || forwarder_.has_in_doubt() ||
-      forwarder_.has_waiting()) {
-    held.merge(forwarder_.blocked_connections(context_.leader()));
+void Router::hold_connections(Connections& held) {
+  if (former_leader_deadline_ != Instant::max() || sent_.has_in_doubt() || !waiting_.empty()) {
+    held.merge(sent_.blocked_connections(context_.leader(), waiting_));
   }
   if (held.empty()) return;
   for (QueuedWrite& write : unrouted_.take_all()) {
@@ -48,10 +47,10 @@ void Router::hold_connections(Forwarder::Connections& held) {
 }
 
 // Returns the queued writes, followed by the new ones. Every retry passes through here.
-std::vector<QueuedWrite> Router::take_routable(Forwarder::Connections held) {
-  drop_abandoned_writes(context_, forwarder_, unrouted_);
+std::vector<QueuedWrite> Router::take_routable(Connections held) {
+  drop_abandoned_writes(context_, unrouted_, waiting_, sent_);
   hold_connections(held);
-  std::vector<QueuedWrite> writes = forwarder_.take_waiting(held);
+  std::vector<QueuedWrite> writes = waiting_.take_except(held);
   std::erase_if(writes, [this](const QueuedWrite& write) {
     if (mutated(Mutant::kReturnedCommandOvertaken)) return false;
     if (!outcomes_.is_overtaken(write.origin)) return false;
@@ -67,7 +66,7 @@ std::vector<QueuedWrite> Router::take_routable(Forwarder::Connections held) {
 
 void Router::forward(QueuedWrite write) {
   if (!write.may_be_forwarded(context_.options))
-    return context_.outbox.abandon(write.origin, Outcome::kNotLeader);
+    return context_.outbox.report_outcome(write.origin, Outcome::kNotLeader);
   KV_CHECK(write.origin.is_sequenced, "a local write must pass through the sequencer");
   write.is_tagged = true;
   write.origin.sent_at = context_.now;
@@ -75,21 +74,20 @@ void Router::forward(QueuedWrite write) {
   KV_CHECK(to.node != kNoNode && !context_.is_leader(),
            "only a follower that knows its leader may forward a write");
   const std::uint64_t connection = write.origin.connection;
-  Forward plain = forwarder_.send(to, std::move(write), context_.request_deadline());
-  if (context_.state.level() < kSecondLevel) return context_.outbox.send(to.node, std::move(plain));
-  ConnectionForward message{std::move(plain), connection};
-  if (context_.state.level() >= kFifthLevel && context_.options.has_tracking_clients())
+  ConnectionForward message{sent_.send(to, std::move(write), context_.request_deadline()),
+                            connection};
+  if (context_.options.has_tracking_clients())
     return context_.outbox.send(to.node, AwaitedForward{std::move(message)});
   context_.outbox.send(to.node, std::move(message));
 }
 
 // The outcome of an in-doubt write becomes known when a fence or an entry of a later term is
-// applied (forwarder.hpp). If only the link was lost, there is no later term.
+// applied (sent_writes.hpp). If only the link was lost, there is no later term.
 void Router::send_fence_if_due() {
   const Leadership leader = context_.leader();
-  if (!forwarder_.has_in_doubt() || context_.now < next_fence_ || leader.node == kNoNode) return;
+  if (!sent_.has_in_doubt() || context_.now < next_fence_ || leader.node == kNoNode) return;
   next_fence_ = context_.now + context_.options.raft.heartbeat_interval;
-  if (auto fence = forwarder_.fence(leader)) context_.outbox.send(leader.node, *std::move(fence));
+  if (auto fence = sent_.fence(leader)) context_.outbox.send(leader.node, *std::move(fence));
 }
 
 void Router::on_role_changed() {
@@ -102,10 +100,10 @@ void Router::on_role_changed() {
 void Router::decline_if(absl::FunctionRef<bool(const Origin&)> predicate) {
   const auto decline = [&](const QueuedWrite& write) {
     if (!predicate(write.origin)) return false;
-    context_.outbox.abandon(write.origin, Outcome::kNotLeader);
+    context_.outbox.report_outcome(write.origin, Outcome::kNotLeader);
     return true;
   };
-  std::ignore = forwarder_.take_waiting_if(decline);
+  std::ignore = waiting_.take_if(decline);
   unrouted_.erase_if(decline);
 }
 

@@ -14,17 +14,18 @@ namespace kvcluster::replica {
 
 class Router {
  public:
-  Router(const Context& context, UnroutedWrites& unrouted, Forwarder& forwarder, Retries& retries,
-         ForwardOutcomes& outcomes)
+  Router(const Context& context, UnroutedWrites& unrouted, WaitingWrites& waiting, SentWrites& sent,
+         Retries& retries, ForwardOutcomes& outcomes)
       : context_(context),
         unrouted_(unrouted),
-        forwarder_(forwarder),
+        waiting_(waiting),
+        sent_(sent),
         retries_(retries),
         outcomes_(outcomes) {}
 
   // Forwards or queues the unrouted writes. On a leader, returns them for local execution instead.
   // The writes of the `blocked` connections stay queued.
-  [[nodiscard]] std::vector<QueuedWrite> route(Forwarder::Connections blocked);
+  [[nodiscard]] std::vector<QueuedWrite> route(Connections blocked);
   void on_role_changed();
   // On a leader, returns the queued writes of `peer` to it.
   void decline(NodeId peer);
@@ -34,15 +35,16 @@ class Router {
   [[nodiscard]] Instant next_deadline() const;
 
  private:
-  void hold_connections(Forwarder::Connections& held);
-  [[nodiscard]] std::vector<QueuedWrite> take_routable(Forwarder::Connections held);
+  void hold_connections(Connections& held);
+  [[nodiscard]] std::vector<QueuedWrite> take_routable(Connections held);
   void forward(QueuedWrite write);
   void send_fence_if_due();
   void decline_if(absl::FunctionRef<bool(const Origin&)> predicate);
 
   Context context_;
   UnroutedWrites& unrouted_;
-  Forwarder& forwarder_;
+  WaitingWrites& waiting_;
+  SentWrites& sent_;
   Retries& retries_;
   ForwardOutcomes& outcomes_;
   // When to stop waiting for outstanding replies from a former leader.

@@ -23,10 +23,12 @@ void DataQuota::set_disk_space(const DiskSpace& disk) {
 }
 
 std::uint64_t DataQuota::max_data_bytes() const {
-  return context_.state.keyspace().max_data_bytes().value_or(context_.options.max_data_bytes);
+  const std::uint64_t bytes = agreed_.get().bytes;
+  return bytes == AgreedQuota::kUnlimited ? 0 : bytes;
 }
 
 void DataQuota::refresh() {
+  agreed_.refresh();
   // A reservation may lie beyond the log if its proposal failed or its entries were replaced.
   const Index applied = context_.state.applied();
   while (!reservations_.empty() &&

@@ -20,6 +20,7 @@
 #include "kv/machine/evaluation.hpp"
 #include "replica/context/context.hpp"
 #include "replica/disk_space.hpp"
+#include "replica/writes/agreed_quota.hpp"
 
 namespace kvcluster::replica {
 
@@ -31,8 +32,9 @@ class DataQuota {
   // Accounts for applied entries, changed settings and the followers' disks.
   void refresh();
 
-  // The setting in effect, or 0 if there is no quota.
+  // The quota that this node enforces, or 0 if there is none.
   [[nodiscard]] std::uint64_t max_data_bytes() const;
+  [[nodiscard]] kv::EvictionPolicy eviction_policy() const { return agreed_.get().policy; }
   [[nodiscard]] std::uint64_t max_entry_bytes() const { return disk_.max_entry_bytes; }
   [[nodiscard]] std::uint64_t data_bytes() const {
     return context_.state.keyspace().sizes().total();
@@ -72,6 +74,7 @@ class DataQuota {
   [[nodiscard]] std::string describe(Cause cause, std::uint64_t size, std::uint64_t added) const;
 
   Context context_;
+  AgreedQuota agreed_{context_};
   DiskSpace disk_;
   Limit limit_;
   std::optional<std::uint64_t> quorum_full_at_;               // the size of the data at that time

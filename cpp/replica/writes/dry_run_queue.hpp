@@ -10,7 +10,7 @@
 // per other connection, however many slow scripts these have pipelined.
 //
 // Invariant: the writes of a connection keep their order, and a fence stays behind the earlier
-// writes of its node. Forwarder depends on this.
+// writes of its node. SentWrites depends on this.
 #pragma once
 
 #include <cstddef>

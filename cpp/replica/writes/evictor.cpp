@@ -14,11 +14,6 @@ constexpr std::uint64_t kHeadroomDivisor = 32;
 
 }  // namespace
 
-kv::EvictionPolicy Evictor::policy() const {
-  return kv::EvictionPolicy(
-      kv::eviction_settings(context_.state.keyspace(), context_.options.eviction));
-}
-
 void Evictor::refresh() {
   const std::uint64_t size = quota_.data_bytes();
   // The index may lie beyond the log if another leader has replaced the entry.
@@ -36,7 +31,7 @@ bool Evictor::can_free(std::uint64_t growth) const {
   const bool is_importing =
       context_.state.cluster_time() < keyspace.import_state().holds_expiry_until();
   if (growth >= quota_.max_data_bytes() || is_importing) return false;
-  const kv::EvictionPolicy rules = policy();
+  const kv::EvictionPolicy rules = quota_.eviction_policy();
   for (kv::Database database = 0; database < kv::kDatabases; ++database) {
     if (rules.has_candidates(keyspace, database)) return true;
   }
@@ -51,7 +46,7 @@ bool Evictor::may_make_room(const kv::Evaluation& write, bool is_direct, const k
     return true;
   const std::uint64_t size = after.sizes().total();
   const std::uint64_t excess = size - std::min(size, quota_.limit_for(write, is_direct));
-  return kv::may_evict_bytes(after, policy(), index, excess);
+  return kv::may_evict_bytes(after, quota_.eviction_policy(), index, excess);
 }
 
 std::vector<raft::Propose::Item> Evictor::due_evictions(std::uint64_t needed) {
@@ -70,7 +65,7 @@ std::vector<raft::Propose::Item> Evictor::due_evictions(std::uint64_t needed) {
   std::optional<Bytes> request;
   if (!keyspace.is_freeing()) {
     const auto sample = [&](kv::EvictionSampler& sampler, const kv::Keyspace& keys) {
-      return sampler.next_request(keys, context_.state.applied(), policy(),
+      return sampler.next_request(keys, context_.state.applied(), quota_.eviction_policy(),
                                   size + needed + 2 * headroom - limit);
     };
     const auto rehearse = [&](kv::Rehearsal& rehearsal) {

@@ -47,8 +47,6 @@ class Evictor {
     std::uint64_t size_before = 0;
   };
 
-  [[nodiscard]] kv::EvictionPolicy policy() const;
-
   Context context_;
   const DataQuota& quota_;
   Timekeeper& timekeeper_;

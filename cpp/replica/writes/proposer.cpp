@@ -209,7 +209,7 @@ std::vector<QueuedWrite> Proposer::take_unproposed() {
 
 void Proposer::decline(NodeId peer) {
   for (const QueuedWrite& write : dry_run_queue_.take_from(peer))
-    context_.outbox.abandon(write.origin, Outcome::kNotLeader);
+    context_.outbox.report_outcome(write.origin, Outcome::kNotLeader);
 }
 
 void Proposer::expire() {

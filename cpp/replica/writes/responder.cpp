@@ -31,8 +31,8 @@ void Responder::on_applied(const raft::Entry& entry, kv::Reply& result) {
   });
 }
 
-Forwarder::Connections Responder::blocked_connections() const {
-  Forwarder::Connections connections;
+Connections Responder::blocked_connections() const {
+  Connections connections;
   for (const auto& [index, write] : writes_.sealed()) {
     if (can_forward(write.origin)) connections.insert(write.origin.connection);
   }
@@ -55,7 +55,7 @@ void Responder::on_replaced(const PendingWrites::Write& write) {
 
 void Responder::on_snapshot_installed(Index last) {
   for (const PendingWrites::Write& write : writes_.take_skipped(last)) {
-    context_.outbox.abandon(write.origin, Outcome::kUncertain, write.index);
+    context_.outbox.report_outcome(write.origin, Outcome::kUncertain, write.index);
   }
 }
 
@@ -65,7 +65,7 @@ void Responder::expire(bool is_applying) {
        writes_.take_expired(is_applying ? Instant::min() : cutoff)) {
     Outcome outcome = Outcome::kUncertain;
     if (mutated(Mutant::kFailedButCommits)) outcome = Outcome::kNoLeader;
-    context_.outbox.abandon(write.origin, outcome, write.index);
+    context_.outbox.report_outcome(write.origin, outcome, write.index);
   }
 }
 

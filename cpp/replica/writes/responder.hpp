@@ -30,7 +30,7 @@ class Responder {
   void on_snapshot_installed(Index last);
   void on_stepped_down() { writes_.seal(); }
   // Returns the connections with a write from an earlier term that may have to be resent.
-  [[nodiscard]] Forwarder::Connections blocked_connections() const;
+  [[nodiscard]] Connections blocked_connections() const;
 
   // Writes do not time out while committed entries wait to be applied (`is_applying`).
   void expire(bool is_applying);

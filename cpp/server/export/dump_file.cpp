@@ -11,6 +11,7 @@
 #include <system_error>
 #include <utility>
 
+#include "base/codec.hpp"
 #include "storage/posix_disk.hpp"
 
 namespace kvcluster::server {
@@ -69,6 +70,19 @@ std::optional<WallMillis> DumpFile::written_at() const {
 bool DumpFile::is_foreign() const {
   std::error_code ignored;
   return fs::is_regular_file(path, ignored) && !written_at();
+}
+
+// A copy has a new modification time, so this reads the time that Redis records. A node records
+// none.
+bool DumpFile::is_newer_than_load() const {
+  constexpr BytesView kTimeField = "\xfa\5ctime\xc2";  // a u32 follows
+  constexpr std::size_t kHeaderBytes = 256;  // only the version and the word size precede it
+  if (!loaded_at) return false;
+  Bytes header(kHeaderBytes, '\0');
+  std::ifstream(path, std::ios::binary).read(header.data(), std::ssize(header));
+  const std::size_t field = header.find(kTimeField);
+  return field != Bytes::npos &&
+         Decoder(BytesView(header).substr(field + kTimeField.size())).u32() >= *loaded_at;
 }
 
 std::string DumpFile::size_and_checksum() const { return describe_dump(path); }
@@ -154,11 +168,18 @@ Result<std::string> DumpWriter::commit() {
   const fs::path temporary = temporary_path(dump_);
   const std::string new_line = describe_dump(temporary);
   if (new_line.empty()) return fail(ErrorCode::kIo, "cannot read " + temporary.string());
+  // Such a dump must stay in place, where it stops this run and the next start.
+  const auto check_not_stale = [this]() -> Status {
+    if (!dump_.is_newer_than_load()) return {};
+    return fail(ErrorCode::kIo, "Redis has saved " + dump_.path.string() + " since the load");
+  };
+  KV_TRY(check_not_stale());
   const std::string old_line = listed_line(dump_);
   // Once the list exists, a dump that it lacks stops the next start. That dump must go first.
   Result<std::string> moved_to = old_line.empty() ? move_aside() : std::string();
   if (!moved_to) return moved_to;
   KV_TRY(storage::replace_file(**data, kDumpList, old_line + new_line));
+  KV_TRY(check_not_stale());  // the list has taken two syncs
   KV_TRY(directory_->rename(temporary.filename(), dump_.path.filename()));
   KV_TRY(directory_->sync_directory(""));
   KV_TRY(storage::replace_file(**data, kDumpList, new_line));

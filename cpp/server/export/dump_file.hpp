@@ -26,6 +26,8 @@ struct DumpFile {
   [[nodiscard]] std::optional<WallMillis> written_at() const;
   // Returns true if the file exists and this node did not write it.
   [[nodiscard]] bool is_foreign() const;
+  // Returns true if Redis has saved the file at or after `loaded_at`.
+  [[nodiscard]] bool is_newer_than_load() const;
   // Identifies the file's contents. Returns an empty string if the file cannot be read.
   [[nodiscard]] std::string size_and_checksum() const;
   // Removes an unfinished dump. A failure is left for the next dump to report.
@@ -39,6 +41,7 @@ struct DumpFile {
   std::filesystem::path path;  // absolute
   std::filesystem::path data_directory;
   std::filesystem::path link;
+  std::optional<std::uint64_t> loaded_at{};  // Unix seconds; set in the run that follows a load
 };
 
 // Errors: kDiskFull, kIo, kNotFound. None of them is fatal for the node.
@@ -54,7 +57,7 @@ class DumpWriter {
   [[nodiscard]] Status open();
   [[nodiscard]] Status append(BytesView chunk);
   // Durably replaces the dump. If this node did not write the previous file, returns the path to
-  // which that file was moved.
+  // which that file was moved. Fails instead if that file is newer than the load.
   [[nodiscard]] Result<std::string> commit();
 
  private:

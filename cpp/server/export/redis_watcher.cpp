@@ -9,16 +9,52 @@
 #include <vector>
 
 namespace kvcluster::server {
+namespace {
 
-std::unique_ptr<FileWatcher> watch_redis_files(asio::io_context& io, const DumpFile& dump,
-                                               std::function<void(const std::string&)> on_change) {
-  // Redis keeps appending to a file that the load has moved away, because it has the file open.
+constexpr const char* kLoadTimeFile = "loaded-at";
+
+// Redis keeps appending to a file that the load has moved away, because it has the file open.
+std::map<std::string, std::uintmax_t> loaded_sizes(const DumpFile& dump) {
   std::map<std::string, std::uintmax_t> loaded;
-  std::vector<std::string> paths;
   std::ifstream list(dump.data_directory / "loaded");
   std::uintmax_t size = 0;
-  for (std::string path; list >> size >> std::ws && std::getline(list, path); loaded[path] = size)
-    paths.push_back(path);
+  for (std::string path; list >> size >> std::ws && std::getline(list, path);) loaded[path] = size;
+  return loaded;
+}
+
+}  // namespace
+
+std::optional<std::uint64_t> read_load_time(const std::filesystem::path& data_directory) {
+  std::uint64_t seconds = 0;
+  if (std::ifstream(data_directory / kLoadTimeFile) >> seconds) return seconds;
+  return std::nullopt;
+}
+
+void forget_load_time(const std::filesystem::path& data_directory) {
+  std::error_code ignored;
+  std::filesystem::resize_file(data_directory / kLoadTimeFile, 0, ignored);
+}
+
+std::string find_later_writes(const DumpFile& dump) {
+  // After a load by version 0.7.0, the operator may have accepted the difference long ago.
+  std::error_code ignored;
+  if (!std::filesystem::exists(dump.data_directory / kLoadTimeFile, ignored)) return "";
+  for (const auto& [path, loaded_size] : loaded_sizes(dump)) {
+    // Redis replaces these files, and never appends to them.
+    if (path.ends_with(".manifest") || path.ends_with('/' + dump.path.filename().string()))
+      continue;
+    std::error_code missing;
+    if (std::filesystem::file_size(path, missing) > loaded_size && !missing) return path;
+  }
+  return dump.is_newer_than_load() ? dump.path.string() : "";
+}
+
+std::unique_ptr<FileWatcher> watch_redis_files(
+    asio::io_context& io, const DumpFile& dump,
+    std::function<void(const std::string& path, bool is_stale)> on_change) {
+  const std::map<std::string, std::uintmax_t> loaded = loaded_sizes(dump);
+  std::vector<std::string> paths;
+  for (const auto& [path, size] : loaded) paths.push_back(path);
   if (!dump.path.empty()) paths.push_back(dump.path);
   if (!dump.link.empty()) paths.push_back(dump.link.parent_path());
   if (paths.empty()) return nullptr;
@@ -37,10 +73,12 @@ std::unique_ptr<FileWatcher> watch_redis_files(asio::io_context& io, const DumpF
   };
   auto watcher = std::make_unique<FileWatcher>(
       io, std::move(paths),
-      [find_change, on_change = std::move(on_change)] {
-        return [path = find_change(), on_change] {
-          if (!path.empty()) on_change(path);
-        };
+      [dump, find_change, on_change = std::move(on_change)] {
+        const std::string proof = find_later_writes(dump);
+        return
+            [path = proof.empty() ? find_change() : proof, is_stale = !proof.empty(), on_change] {
+              if (!path.empty()) on_change(path, is_stale);
+            };
       },
       FileWatcher::Moment::kAtOnce);
   watcher->reload();

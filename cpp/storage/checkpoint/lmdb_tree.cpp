@@ -398,6 +398,19 @@ class LmdbTree final : public Tree {
 
 }  // namespace
 
+Status check_lmdb_version() {
+  constexpr int kMaxPatch = 70;  // the previews of 1.0 have higher numbers, such as 0.9.90
+  int major = 0;
+  int minor = 0;
+  int patch = 0;
+  ::mdb_version(&major, &minor, &patch);
+  if (major == 0 && minor == 9 && patch <= kMaxPatch) return {};
+  return fail(ErrorCode::kVersionMismatch,
+              fmt::format("this program has loaded LMDB {}.{}.{}, but knows only the page format "
+                          "of LMDB 0.9, up to 0.9.{}. Install that version. No data was changed",
+                          major, minor, patch, kMaxPatch));
+}
+
 Result<std::unique_ptr<Tree>> open_lmdb_tree(Disk& disk, const std::string& directory,
                                              OpenMode mode) {
   if (mode == OpenMode::kCreateNew) {

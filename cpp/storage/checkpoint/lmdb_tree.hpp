@@ -19,6 +19,10 @@ namespace kvcluster::storage {
 // sum, which covers only the records that FLUSHALL erases.
 inline constexpr BytesView kChecksumSumKey = "sum";
 
+// Checks that the loaded library has the layout of page_format.hpp. With another one, every
+// checkpoint would look corrupt. Errors: kVersionMismatch.
+[[nodiscard]] Status check_lmdb_version();
+
 // Opens and verifies the LMDB database in `directory`, or creates an empty one. Implements
 // Disk::open_tree(). Requires: the disk has a path.
 [[nodiscard]] Result<std::unique_ptr<Tree>> open_lmdb_tree(Disk& disk, const std::string& directory,

@@ -14,6 +14,7 @@
 #include <utility>
 
 #include "base/check.hpp"
+#include "storage/checkpoint/lmdb_tree.hpp"
 #include "storage/directory/restored_directory.hpp"
 #include "storage/file_mode.hpp"
 #include "storage/posix_disk.hpp"
@@ -158,6 +159,7 @@ Result<std::unique_ptr<DataDirectory>> DataDirectory::open(const std::string& pa
 }
 
 Result<std::unique_ptr<DataDirectory>> DataDirectory::lock(const std::string& raw_path) {
+  KV_TRY(check_lmdb_version());
   const std::string path = without_trailing_slashes(raw_path);
   KV_TRY(create_path(path));
   auto disk = open_posix_disk(path);

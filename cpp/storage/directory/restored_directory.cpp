@@ -8,6 +8,7 @@
 
 #include "base/codec.hpp"
 #include "base/crc32c.hpp"
+#include "kv/state/scan_anchors.hpp"
 #include "storage/wal/wal.hpp"
 
 namespace kvcluster::storage {
@@ -106,6 +107,7 @@ Result<std::unique_ptr<RestoredDirectory>> RestoredDirectory::begin(
   auto writer = SnapshotWriter::begin(*restored->checkpoints_, {});
   if (!writer) return std::unexpected(std::move(writer).error());
   restored->writer_ = std::move(*writer);
+  restored->writer_->omit(kv::ScanAnchors::is_tombstone);  // they name deleted keys
   return restored;
 }
 

@@ -43,6 +43,7 @@ Status SnapshotWriter::write(std::uint64_t offset, BytesView data) {
 }
 
 Status SnapshotWriter::add(const SnapshotRecord& record) {
+  if (is_omitted_ != nullptr && is_omitted_(record.space, record.key)) return {};
   batch_records_.push_back({record.space, batch_.size(), record.key.size(), record.value.size()});
   batch_.append(record.key);
   batch_.append(record.value);

@@ -38,6 +38,9 @@ class SnapshotWriter {
   [[nodiscard]] std::uint64_t next_offset() const { return received_; }
   [[nodiscard]] const std::shared_ptr<Environment>& environment() const { return environment_; }
 
+  // Omits the records for which `predicate` is true. The state checksum must not cover them.
+  void omit(bool (*predicate)(kv::Space, BytesView key)) { is_omitted_ = predicate; }
+
   // Appends a chunk. Errors:
   // - kInvalidArgument if offset != next_offset(). The chunk is ignored.
   // - kCorruption, kWrongIdentity, kVersionMismatch. Restart the transfer with a new writer.
@@ -70,6 +73,7 @@ class SnapshotWriter {
   CheckpointStore& store_;
   SnapshotParser parser_;
   std::shared_ptr<Environment> environment_;
+  bool (*is_omitted_)(kv::Space, BytesView key) = nullptr;
   std::uint64_t received_ = 0;
   Bytes batch_;  // keys and values that are not yet in the environment
   std::vector<PendingRecord> batch_records_;

@@ -117,6 +117,7 @@ namespace kvcluster::sim {
   X(GenesisAccepted, "an empty node accepted the genesis entry")             \
   X(FrameCorrupt, "a corrupted frame closed a connection")                   \
   X(LinkReplaced, "a link switched to a new connection")                     \
+  X(SnapshotContinued, "a snapshot continued on a new connection")           \
   X(HalfOpen, "a half-open connection was replaced")                         \
   X(MemberAdded, "a node was added as a learner")                            \
   X(MemberLeft, "a removed member exited")                                   \

@@ -255,6 +255,8 @@ class Host final : public PeerHandler,
   void schedule(EventKind kind, std::optional<Duration> delay);
   void schedule_wake();
   void trace_event(std::string_view kind, std::string text);
+  [[nodiscard]] bool sends_snapshot_to(std::uint8_t peer) const;
+  void check_snapshot_continues(std::uint8_t peer);
 
   // host_ports.cpp: node::Machine
   [[nodiscard]] Instant now() const override { return to_local(world_.scheduler.now()); }
@@ -277,6 +279,12 @@ class Host final : public PeerHandler,
   }
   [[nodiscard]] bool wants_reply(std::uint64_t request, bool is_optional) const override {
     return request >= kTypedClient || frontend_->clients().wants_reply(request, is_optional);
+  }
+  [[nodiscard]] std::optional<kv::QuotaSettings> quota_of(NodeId member) const override {
+    return frontend_->clients().quota_of(member);
+  }
+  [[nodiscard]] bool is_quota_changing() const override {
+    return frontend_->clients().is_quota_changing();
   }
   [[nodiscard]] bool has_tracking_clients() const override {
     return frontend_->clients().has_tracking_clients();

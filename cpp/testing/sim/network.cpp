@@ -39,6 +39,13 @@ void remove_raft_messages(std::vector<replica::PeerMessage>& messages) {
   });
 }
 
+bool is_part_of_snapshot(const replica::PeerMessage& message) {
+  const auto* const raft_message = std::get_if<raft::Message>(&message);
+  return raft_message != nullptr &&
+         (std::holds_alternative<raft::InstallSnapshot>(raft_message->body) ||
+          std::holds_alternative<raft::SnapshotReply>(raft_message->body));
+}
+
 }  // namespace
 
 Network::Network(const Profile& profile, std::uint64_t seed, Scheduler& scheduler,
@@ -115,6 +122,12 @@ void Network::send(std::uint8_t from, std::uint8_t to, std::vector<replica::Peer
   if (!link.healed && chance(profile_.duplicate_permille)) {
     auto duplicates = copy_raft_messages(messages);
     if (!duplicates.empty()) transmit(from, to, {std::move(duplicates), {}}, Delivery::kInOrder);
+  }
+  // A transfer is short, so a partition would rarely end in the middle of one.
+  if (!link.healed && std::ranges::any_of(messages, is_part_of_snapshot) && chance(10)) {
+    scheduler_.call_at(scheduler_.now(), from, [=, this, generation = link.generation] {
+      replace_link(from, to, generation);
+    });
   }
   const bool lost = link.drop_blocks > 0 ||
                     (!link.healed && chance(profile_.loss_permille + extra_loss_permille_));

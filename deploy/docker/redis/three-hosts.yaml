@@ -36,14 +36,10 @@ services:
     command:
       - sh
       - -ec
-      - |
-        while true; do
-          until setpriv --reuid "$$(stat -c %u .)" --regid "$$(stat -c %g .)" --keep-groups \
-            kvcluster backup ./ --keep "$$BACKUP_KEEP"; do sleep 60; done
-          sleep "$$BACKUP_EVERY"
-        done
+      - >-
+        exec setpriv --reuid "$$(stat -c %u .)" --regid "$$(stat -c %g .)" --keep-groups
+        kvcluster backup ./ --every "$$BACKUP_EVERY" --keep "$$BACKUP_KEEP"
     restart: unless-stopped
-    stop_signal: SIGKILL  # The shell ignores SIGTERM. A backup appears only when it is complete.
     healthcheck: {disable: true}
     environment:
       BACKUP_EVERY: ${BACKUP_EVERY:-1d}

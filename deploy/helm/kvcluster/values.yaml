@@ -26,6 +26,7 @@ image:
   pullSecrets: []
 
 # Flags of `kvstore --help`, without the leading dashes. The timeouts allow for shared hosts.
+# YAML reads a number with a leading zero as octal, so put it in quotes.
 settings:
   election-timeout-ms: 1s-2s
   heartbeat-ms: 200ms

@@ -69,10 +69,15 @@ if TYPE_CHECKING:
     from kvcluster.admin.migration.diff.keyspace import diff
     from kvcluster.admin.migration.export import ExportReport, export_rdb
     from kvcluster.admin.migration.file_import import check_file, import_file
-    from kvcluster.admin.migration.follow import FollowStatus, RedisImport, check_redis
+    from kvcluster.admin.migration.follow import (
+        FollowStatus,
+        RedisImport,
+        check_redis,
+        finish_import,
+    )
     from kvcluster.admin.migration.snapshot import RdbReport
     from kvcluster.admin.migration.source import RedisSource
-    from kvcluster.admin.migration.writer import ImportFailed, finish_import
+    from kvcluster.admin.migration.writer import ImportFailed
     from kvcluster.admin.online_backup import record_backup, take_backup
     from kvcluster.admin.recovery import Omit, backup_directory, inspect_directory, recover
     from kvcluster.client.replies import Member
@@ -98,10 +103,15 @@ else:
             "kvcluster.admin.migration.diff.keyspace": ["diff"],
             "kvcluster.admin.migration.export": ["ExportReport", "export_rdb"],
             "kvcluster.admin.migration.file_import": ["check_file", "import_file"],
-            "kvcluster.admin.migration.follow": ["FollowStatus", "RedisImport", "check_redis"],
+            "kvcluster.admin.migration.follow": [
+                "FollowStatus",
+                "RedisImport",
+                "check_redis",
+                "finish_import",
+            ],
             "kvcluster.admin.migration.snapshot": ["RdbReport"],
             "kvcluster.admin.migration.source": ["RedisSource"],
-            "kvcluster.admin.migration.writer": ["ImportFailed", "finish_import"],
+            "kvcluster.admin.migration.writer": ["ImportFailed"],
             "kvcluster.admin.online_backup": ["record_backup", "take_backup"],
             "kvcluster.admin.recovery": [
                 "Omit",

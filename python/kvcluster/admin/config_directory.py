@@ -27,6 +27,7 @@ from kvcluster.client.directory import (
     format_address,
     parse_address,
 )
+from kvcluster.text.files import without_byte_order_mark
 
 _MAX_PORT = 65535
 _INSTALL_DIRECTORY = "/etc/kvcluster"
@@ -262,8 +263,8 @@ def _write_directory(directory: Path, files: Mapping[str, str]) -> None:
 
 def _read_settings(config: Path) -> dict[str, Any]:
     try:
-        return tomllib.loads(config.read_text())
-    except tomllib.TOMLDecodeError as error:
+        return tomllib.loads(without_byte_order_mark(config.read_bytes(), config).decode())
+    except (tomllib.TOMLDecodeError, UnicodeDecodeError) as error:
         raise ValueError(f"{config} is not valid TOML: {error}") from error
 
 

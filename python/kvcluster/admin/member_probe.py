@@ -11,7 +11,7 @@ from redis.backoff import NoBackoff
 from redis.retry import Retry
 
 from kvcluster.client.attempts import handshake
-from kvcluster.client.directory import Address, is_unix_socket, parse_address
+from kvcluster.client.directory import Address, format_address, is_unix_socket, parse_address
 from kvcluster.client.replies import NodeStatus, node_status, text
 from kvcluster.errors import KvError
 
@@ -92,7 +92,7 @@ class MemberProbe:
             ) as node:
                 return node_status(node.execute_command("KV.STATUS"))
         except redis.RedisError as error:
-            raise KvError(f"{host}:{port}: {error}") from error
+            raise KvError(f"{format_address((host, port))}: {error}") from error
 
 
 def _classify(cluster: str, status: NodeStatus) -> Finding:

@@ -71,7 +71,7 @@ def upgrade_status(client: Client) -> UpgradeStatus:
         Unavailable: No node is reachable.
 
     >>> upgrade_status(client)  # doctest: +SKIP
-    UpgradeStatus(level=5, next=5, missing=())
+    UpgradeStatus(level=6, next=6, missing=())
     """
     fields = mapping(client.execute_command("KV.UPGRADE", "STATUS"))
     return UpgradeStatus(fields["level"], fields["next"], tuple(map(text, fields["missing"])))

@@ -6,6 +6,7 @@ import os
 import signal
 import sys
 import threading
+import time
 from collections.abc import Callable
 from contextlib import nullcontext, suppress
 from datetime import UTC, datetime
@@ -14,6 +15,7 @@ from itertools import zip_longest
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any
 
+import redis
 import typer
 from rich import filesize
 
@@ -44,8 +46,8 @@ from kvcluster.cli.connection import ConnectionOptions, connects
 from kvcluster.cli.help_format import PlainGroup, PlainUsage, in_range
 from kvcluster.cli.progress import ProgressDisplay
 from kvcluster.cli.recover import MinRevision, Skip, StopBefore, loss_report
-from kvcluster.cli.redis_server.container import in_image
-from kvcluster.cli.units import duration_option
+from kvcluster.cli.redis_server.container import in_image, node_id
+from kvcluster.cli.units import duration_option, format_duration
 from kvcluster.client.sync import Client
 from kvcluster.errors import KvError, StorageError
 from kvcluster.text.wording import format_count
@@ -55,6 +57,7 @@ if TYPE_CHECKING:
 
 # The archiver reads no log while it waits for a leader that hangs.
 _ARCHIVER_TIMEOUT_SECONDS = 2.0
+_RETRY_SECONDS = 60.0
 _TAKE_OMITTED = "kvcluster.take_omitted"
 
 
@@ -98,6 +101,10 @@ def take(
         ),
     ],
     keep: Keep = None,
+    every: Annotated[
+        float | None,
+        duration_option("Repeat the backup after this pause, until Ctrl-C.", minimum=1),
+    ] = None,
     recipients: Recipients = None,
     force: Force = False,
     data_dir: Annotated[
@@ -118,20 +125,44 @@ def take(
     if (skip or stop_before) and data_dir is None:
         raise ValueError("--skip and --stop-before need --data-dir")
     keys = public_keys(recipients)
-    is_series = is_directory(file)
-    if is_series:
+    if is_directory(file):
         make_directory(file)
         if not keys:
             _check_unencrypted(file)
-    elif keep is not None:
-        raise ValueError(f"--keep needs a directory, such as backups/, got {file}")
+    elif keep or every:
+        option = "--keep" if keep else "--every"
+        raise ValueError(f"{option} needs a directory, such as backups/, got {file}")
     elif is_stream(file) and sys.stdout.isatty():
         raise ValueError("a backup is binary. Redirect standard output, or give a file name")
     else:
         check_overwrite(file, force)
     signal.signal(signal.SIGTERM, signal.default_int_handler)  # Removes the unfinished file.
+    run = partial(_take, connection, file, keys, keep, data_dir, skip, stop_before)
+    if every is None:
+        run()
+    while every:
+        pause = every
+        try:
+            run()
+        except (redis.RedisError, OSError) as error:
+            pause = min(every, _RETRY_SECONDS)
+            show.note(
+                f"warning: the backup failed, and repeats in {format_duration(pause)}: {error}"
+            )
+        time.sleep(pause)
+
+
+def _take(
+    connection: ConnectionOptions,
+    file: str,
+    keys: list[str],
+    keep: float | None,
+    data_dir: Path | None,
+    skip: Skip,
+    stop_before: StopBefore,
+) -> None:
     began = datetime.now(UTC).replace(microsecond=0)
-    target = file
+    target, is_series = file, is_directory(file)
     if data_dir is None:
         with connection.client() as client:
             from kvcluster.admin.online_backup import cluster_id  # Needs the native module.
@@ -412,8 +443,8 @@ def _entry_point_data_dir() -> Path:
 
 
 def _node_id(data_dir: Path) -> int | None:
-    if configured := os.environ.get("KVSTORE_ID"):
-        return int(configured)
+    if configured := node_id():
+        return configured
     with suppress(KvError, ValueError, OSError):  # The directory may be missing or damaged.
         return admin.inspect_directory(data_dir).node
     return None
@@ -428,5 +459,5 @@ def _first_data_dir(directory: Path) -> Path:
 def _describe(info: admin.BackupInfo) -> str:
     keys = format_count(info.keys, "key")
     # A cluster has no time before its first write.
-    time = f", {format_time(info.time)}" if info.time.timestamp() else ""
-    return f"{keys} as of entry {info.index} of term {info.term}{time}"
+    when = f", {format_time(info.time)}" if info.time.timestamp() else ""
+    return f"{keys} as of entry {info.index} of term {info.term}{when}"

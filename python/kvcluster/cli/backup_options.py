@@ -11,11 +11,17 @@ import typer
 
 from kvcluster.admin.storage import Location, has_content
 from kvcluster.cli.units import parse_duration
+from kvcluster.text.files import without_byte_order_mark
 
 _MAX_KEY_FILE_BYTES = 1 << 20
 _RECIPIENT_VARIABLE = "KVCLUSTER_BACKUP_RECIPIENT"
 # A URL that lacks a character, a target of scp, or a home directory that no shell has expanded.
 _MISTYPED_LOCATION = re.compile(r"(s3|gs|gcs)(:(?!//)|//)|[\w.@-]+:/(?!/)|~")
+# fromisoformat alone takes any character for the T, and reads 14.03 as 14:00:00.03.
+_TIME = re.compile(
+    r"(\d{4}-?\d\d-?\d\d)(?:([Tt ]\d\d:?\d\d(?::?\d\d(?:[.,]\d+)?)?)"
+    r"(?: ?(?:([Zz]|UTC)|([+-]\d\d(?::?[0-5]\d)?)))?)?"
+)
 
 
 def check_location(text: str) -> str:
@@ -43,12 +49,18 @@ def _retention(text: str) -> float:
 
 
 def _time(text: str) -> datetime:
-    try:
-        return datetime.fromisoformat(text.replace(" UTC", "Z")).astimezone()
-    except (ValueError, OverflowError) as error:
-        raise typer.BadParameter(
-            f"expected an ISO 8601 time such as 2026-12-01T14:03:00+01:00, got {text}"
-        ) from error
+    with suppress(ValueError, OverflowError):
+        if match := _TIME.fullmatch(text):
+            date, clock, utc, offset = match.groups("")
+            time = datetime.fromisoformat(date + clock + ("Z" if utc else offset))
+            if time.timestamp() != time.replace(fold=1).timestamp():
+                raise typer.BadParameter(
+                    f"the local clock skipped or repeated {text}. Add an offset, such as +01:00"
+                )
+            return time.astimezone()
+    raise typer.BadParameter(
+        f"expected an ISO 8601 time such as 2026-12-01T14:03:00+01:00, got {text}"
+    )
 
 
 File = Annotated[
@@ -122,8 +134,9 @@ def read_keys(path: Path | None) -> list[str]:
         return []
     if "AGE-SECRET-KEY-" in str(path):  # Keeps the key out of error messages.
         raise ValueError("a private key belongs in a file, which --identity names")
-    with path.open(errors="replace") as file:
-        lines = [line.strip() for line in file.read(_MAX_KEY_FILE_BYTES).splitlines()]
+    with path.open("rb") as file:
+        content = without_byte_order_mark(file.read(_MAX_KEY_FILE_BYTES), path)
+    lines = [line.strip() for line in content.decode(errors="replace").splitlines()]
     keys = [line for line in lines if line and not line.startswith("#")]
     if not keys:
         raise ValueError(f"{path} contains no key. Create one with: kvcluster backup keygen FILE")

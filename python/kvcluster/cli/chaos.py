@@ -5,7 +5,6 @@ from pathlib import Path
 from typing import Annotated
 
 import typer
-from rich.console import Console
 from rich.progress import BarColumn, Progress, TextColumn, TimeRemainingColumn
 
 from kvcluster.cli import Exit, show
@@ -51,10 +50,10 @@ def chaos(
         TextColumn("chaos"),
         BarColumn(),
         TextColumn("operations: {task.fields[calls]}, faults: {task.fields[faults]}"),
-        TextColumn("{task.description}"),
+        TextColumn("{task.description}", markup=False),
         TimeRemainingColumn(),
     )
-    with Progress(*columns, console=Console(stderr=True), transient=True) as bar:
+    with Progress(*columns, console=show.SafeConsole(stderr=True), transient=True) as bar:
         task = bar.add_task("", total=options.seconds, calls=0, faults=0)
 
         def show_progress(now: chaos_run.Progress) -> None:

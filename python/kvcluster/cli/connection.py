@@ -2,8 +2,10 @@
 
 import inspect
 import os
+import socket
 import ssl
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 from dataclasses import dataclass, is_dataclass, replace
 from pathlib import Path
 from typing import Annotated, Any, ClassVar, Self
@@ -13,9 +15,10 @@ import typer
 from kvcluster.admin.tls_connection import TlsConnection
 from kvcluster.cli.background import DEFAULT_DIRECTORY, BackgroundCluster
 from kvcluster.cli.help_format import in_range
+from kvcluster.cli.password_file import read_password
 from kvcluster.cli.redis_server import container
 from kvcluster.cli.units import duration_option
-from kvcluster.client.directory import DEFAULT_PORT, format_address, parse_address
+from kvcluster.client.directory import DEFAULT_PORT, Address, format_address, parse_address
 from kvcluster.client.sync import Client
 
 Seconds = Annotated[float, duration_option("Time limit, in seconds or with a unit: 500ms, 2m.")]
@@ -28,6 +31,18 @@ _FLAGS = {
     "cert": "cert",
     "cert_key": "key",
 }
+
+
+def typed_address(text: str, default_port: int = DEFAULT_PORT) -> Address:
+    """Also refuses the numbers that the resolver misreads, such as 9001 and 10.0.0.010."""
+    host, port = parse_address(text, default_port)
+    with suppress(OSError, UnicodeError):
+        if port and (meaning := socket.inet_ntoa(socket.inet_aton(host))) != host:
+            raise ValueError(
+                f"invalid host {host!r}, which would mean {meaning}. Give a host name, or four "
+                "numbers without leading zeros, as in 10.0.0.1:9001"
+            )
+    return host, port
 
 
 def _variable(flag: str) -> str:
@@ -61,7 +76,7 @@ class Credentials:
         str | None, _option("--user", "NAME", "User name. [default: the user named `default`]")
     ] = None
     password_file: Annotated[
-        Path | None, _option("--password-file", "FILE", "File with the password on its first line.")
+        Path | None, _option("--password-file", "FILE", "File with the password.")
     ] = None
     ca: Annotated[
         Path | None, _option("--cacert", "FILE", "Use TLS and trust only this CA (PEM).")
@@ -87,15 +102,13 @@ class Credentials:
         if (file := self.password_file) is None:
             return "" if self.user else None
         try:
-            return file.read_text().partition("\n")[0]
+            return read_password(file)
         except OSError as error:
             raise ValueError(
                 f"{self._origin('password_file')} {file} cannot be read: {error.strerror}"
             ) from error
-        except UnicodeDecodeError as error:
-            raise ValueError(
-                f"{self._origin('password_file')} {file} is not a text file"
-            ) from error
+        except ValueError as error:
+            raise ValueError(f"{self._origin('password_file')} {file}: {error}") from error
 
     def tls_context(self) -> ssl.SSLContext | None:
         """Returns None if no TLS option is given."""
@@ -216,9 +229,7 @@ class ConnectionOptions(Credentials):
         nodes = os.environ[NODES_VARIABLE] if self.nodes is None else self.nodes
         if "://" in nodes:  # The message omits the URL, which may contain a password.
             raise ValueError(f"--nodes and {NODES_VARIABLE} take HOST:PORT,... instead of a URL")
-        return [
-            format_address(parse_address(node.strip(), DEFAULT_PORT)) for node in nodes.split(",")
-        ]
+        return [format_address(typed_address(node.strip())) for node in nodes.split(",")]
 
     def client(self, timeout: float = 5.0) -> Client:
         """Unlike `redis_options`, leaves the system's CAs in place for object storage."""

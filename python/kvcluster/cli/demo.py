@@ -7,6 +7,7 @@ from typing import Annotated
 
 import typer
 from rich.table import Column, Table
+from rich.text import Text
 
 from kvcluster.admin.safe_path import check_no_links
 from kvcluster.cli import Exit, show
@@ -181,8 +182,8 @@ def _directory(evidence: Path | None, name: str) -> Path:
     return evidence
 
 
-def _mark(passed: bool) -> str:
-    return "[green]PASS[/]" if passed else "[bold red]FAIL[/]"
+def _mark(passed: bool) -> Text:
+    return Text("PASS", "green") if passed else Text("FAIL", "bold red")
 
 
 def _print_plan(demo_class: type[Demo]) -> None:
@@ -196,10 +197,10 @@ def _print_step(result: StepResult) -> None:
     show.prose(title, indent=3)
     for line in details:
         show.prose(_LONG_HASH.sub(r"\1...", line), indent=_INDENT)
-    show.console().print(f"   {_mark(result.passed)}")
+    show.console().print(Text.assemble("   ", _mark(result.passed)))
 
 
 def _print_verdict(verdict: Verdict) -> None:
-    heading = f"{verdict.number}. {verdict.title}: {_mark(verdict.passed)}"
+    heading = Text.assemble(f"{verdict.number}. {verdict.title}: ", _mark(verdict.passed))
     show.console().print(heading, soft_wrap=True)
     show.prose(f"   {verdict.evidence}", indent=3)

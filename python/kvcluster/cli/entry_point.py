@@ -17,7 +17,7 @@ _BAD_PATH = (FileNotFoundError, IsADirectoryError, NotADirectoryError, Permissio
 _EXTRAS = {"lab": ("matplotlib", "starlette", "uvicorn")}
 _LOGIN_ERRORS = {
     "NOAUTH": "the cluster requires a password. Use --password-file, and --user if needed",
-    "WRONGPASS": "wrong user or password. Check --user and the first line of --password-file",
+    "WRONGPASS": "wrong user or password. Check --user and --password-file",
 }
 
 

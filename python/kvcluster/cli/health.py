@@ -21,9 +21,7 @@ _SIZE_UNITS = ("bytes", "KiB", "MiB", "GiB", "TiB")
 def warnings(survey: Survey) -> list[dict[str, str]]:
     """Returns the name, severity, problem and next step of each warning, critical ones first."""
     reported = [
-        # Version 0.3.0 reports no severity.
-        {"name": name, "severity": "critical" if name == "node_not_ready" else "warning"}
-        | {field: text(value) for field, value in mapping(warning).items()}
+        {"name": name} | {field: text(value) for field, value in mapping(warning).items()}
         for node in survey.nodes
         for name, warning in _node_warnings(node, survey).items()
     ]
@@ -37,10 +35,26 @@ def warnings(survey: Survey) -> list[dict[str, str]]:
         for node in survey.nodes
         if isinstance(node.error, AuthenticationError)
     ]
+    reported += [
+        {
+            "name": "checksums_differ",
+            "severity": "critical",
+            "problem": f"The members have different checksums at index {index}.",
+            "next_step": "See docs/runbooks/lost-quorum.md#directories-that-contradict-each-other.",
+        }
+        for index in disputed_indices(survey)
+    ]
     distinct: dict[str, dict[str, str]] = {}
     for warning in sorted(reported, key=lambda warning: warning["severity"] != "critical"):
         distinct.setdefault(warning["problem"], warning)
     return list(distinct.values())
+
+
+def disputed_indices(survey: Survey) -> set[int]:
+    """Returns the log indices with more than one checksum. A node at index 0 has no data yet."""
+    states = [mapping(node.status.fields["state"]) for node in survey.nodes if node.status]
+    indices = [index for index, _ in {(state["index"], state["state"]) for state in states}]
+    return {index for index in indices if index and indices.count(index) > 1}
 
 
 def _node_warnings(node: NodeReport, survey: Survey) -> dict[str, Any]:
@@ -71,8 +85,7 @@ def figures(node: NodeReport, survey: Survey) -> dict[str, Any]:
         "lag": lags.get(node.id),
         **{name: storage[name] for name in sizes},
         "clients": mapping(node.status.fields["clients"])["connections_open"],
-        # Version 0.5.0 reports no latency.
-        "latency": dict(mapping(node.status.fields.get("latency", {}))),
+        "latency": dict(mapping(node.status.fields["latency"])),
         **{name: state[name] for name in ("last_backup_time", "last_archive_time")},
     }
 

@@ -1,5 +1,6 @@
 """The classes of all commands. They keep Typer's notation out of --help, and catch typos."""
 
+import math
 from collections.abc import Callable
 from typing import Any
 
@@ -73,7 +74,7 @@ def in_range(low: float, high: float | None = None) -> Callable[[Any], Any]:
 
     def check(value: Any) -> Any:
         for number in value if isinstance(value, (list, tuple)) else [value]:
-            if number is not None and (number < low or (high is not None and number > high)):
+            if number is not None and not low <= number <= (math.inf if high is None else high):
                 raise typer.BadParameter(f"must be {expected}, got {number}")
         return value
 

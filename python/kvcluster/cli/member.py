@@ -6,13 +6,14 @@ from pathlib import Path
 from typing import Annotated
 
 import typer
+from rich.text import Text
 
 from kvcluster import admin
 from kvcluster.cli import Exit, address_check, show
-from kvcluster.cli.connection import ConnectionOptions, Seconds, connects
+from kvcluster.cli.connection import ConnectionOptions, Seconds, connects, typed_address
 from kvcluster.cli.help_format import PlainGroup, PlainUsage
 from kvcluster.cli.polling import poll
-from kvcluster.client.directory import DEFAULT_PORT, parse_address
+from kvcluster.client.directory import parse_address
 from kvcluster.client.sync import Client
 from kvcluster.errors import CommandError, KvError, Timeout
 
@@ -172,7 +173,7 @@ def _join(
         login = dataclasses.replace(connection, user=None, password_file=node_password_file)
     with (
         connection.client(timeout) as client,
-        Client(address, DEFAULT_PORT, **login.redis_options()) as node,
+        Client([typed_address(address)], **login.redis_options()) as node,
     ):
         members = admin.members(client)
         ids = {member.id for member in members}
@@ -215,6 +216,6 @@ def _show(members: list[admin.Member]) -> None:
     table = show.table("id", "role", "peer address", "client address", "connected")
     for member in members:
         role = "leader" if member.is_leader else member.role
-        connected = "yes" if member.connected else "[bold red]no[/]"
+        connected = "yes" if member.connected else Text("no", "bold red")
         table.add_row(str(member.id), role, member.address, member.client_address, connected)
     show.console().print(table)

@@ -15,7 +15,7 @@ import typer
 
 from kvcluster.admin.proxy import DEFAULT_MAX_CONNECTIONS, Backend, configuration, resolvable_hosts
 from kvcluster.cli import show
-from kvcluster.cli.connection import NODES_VARIABLE, ConnectionOptions
+from kvcluster.cli.connection import NODES_VARIABLE, ConnectionOptions, typed_address
 from kvcluster.cli.help_format import in_range
 from kvcluster.client.directory import HTTP_PORT_OFFSET, Address, format_address, parse_address
 
@@ -114,7 +114,7 @@ def _backends(nodes: Sequence[str], http_port: str | None) -> list[Backend]:
 
 
 def _local_address(text: str, default_port: int) -> Address:
-    return parse_address(f"127.0.0.1:{text}" if text.isdecimal() else text, default_port)
+    return typed_address(f"127.0.0.1:{text}" if text.isdecimal() else text, default_port)
 
 
 def _resolve(names: Sequence[str]) -> list[str]:

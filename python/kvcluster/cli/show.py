@@ -3,6 +3,7 @@
 import sys
 import textwrap
 from collections.abc import Iterable
+from typing import Any
 
 from rich.console import Console, ConsoleOptions, RenderableType
 from rich.segment import Segment
@@ -18,6 +19,10 @@ _CHECKSUM_DIGITS = 8  # Keeps a row within 80 columns, even with millions of key
 class SafeConsole(Console):
     """Escapes the control characters in all text. Styles and cursor movements are not text."""
 
+    def __init__(self, **options: Any) -> None:
+        # Rich would take "[fd00::1]:9001" for a style, and "session:id:7" for an emoji.
+        super().__init__(markup=False, emoji=False, highlight=False, **options)
+
     def render(
         self, renderable: RenderableType, options: ConsoleOptions | None = None
     ) -> Iterable[Segment]:
@@ -25,11 +30,7 @@ class SafeConsole(Console):
             yield segment if segment.control else Segment(printable(segment.text), segment.style)
 
 
-_console = SafeConsole(
-    highlight=False,
-    emoji=False,  # Keys such as "session:id:7" contain emoji codes.
-    width=None if sys.stdout.isatty() else _WIDTH_WITHOUT_TERMINAL,
-)
+_console = SafeConsole(width=None if sys.stdout.isatty() else _WIDTH_WITHOUT_TERMINAL)
 
 
 def console() -> Console:
@@ -37,7 +38,7 @@ def console() -> Console:
 
 
 def line(message: str) -> None:
-    _console.print(message, markup=False, soft_wrap=True)
+    _console.print(message, soft_wrap=True)
 
 
 def prose(message: str, *, indent: int = 0) -> None:
@@ -94,10 +95,7 @@ def node_table(
             str(status.term),
             str(status.applied_index),
             str(status.keys),
-            # Version 0.3.0 may report the checksum of an earlier index.
-            checksum
-            if state["index"] == status.applied_index
-            else f"{checksum} at {state['index']}",
+            checksum,
             style="bold green" if status.is_leader else "",
         )
     return rows

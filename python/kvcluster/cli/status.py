@@ -46,7 +46,8 @@ def status(
 ) -> None:
     """Show the cluster's health: its members, their data, and warnings with the next step.
 
-    One address is enough to find all members. Exits with 1 if there is no leader.
+    One address is enough to find all members. Exits with 1 if there is no leader, or if two members
+    have different checksums at the same index.
     """
     if watch and wait:
         raise ValueError("--watch and --wait are mutually exclusive")
@@ -58,7 +59,8 @@ def status(
         _print(survey, as_json)
     if wait and not is_done:
         show.note(f"kvcluster: not all members were ready after {format_duration(wait)}")
-    if not (survey.leader and is_done) or (check and not health.is_healthy(survey)):
+    passes = health.is_healthy(survey) if check else not health.disputed_indices(survey)
+    if not (survey.leader and is_done and passes):
         raise typer.Exit(Exit.FAILED)
 
 

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import ipaddress
 import logging
 import random
+import re
 from collections.abc import Sequence
 from typing import TypeAlias
 
@@ -13,6 +15,7 @@ DEFAULT_PORT = 9001
 # By convention, the HTTP port of a node is this much higher than its port for clients.
 HTTP_PORT_OFFSET = 100
 _MAX_NODES = 64
+_HOST_NAME = re.compile(r"""[^\0-\x20\s\[\]:@/,;"']+""")
 _log = logging.getLogger(__package__)
 
 
@@ -23,7 +26,7 @@ def parse_address(node: str | Address, default_port: int | None = None) -> Addre
     Unix socket gets port 0.
 
     Raises:
-        ValueError: The host is missing, or the port is not in the range 1 to 65535.
+        ValueError: The host is missing or malformed, or the port is not in the range 1 to 65535.
     """
     if (name := node if isinstance(node, str) else node[0]).startswith(("/", "\0")):
         return name.removesuffix(":0"), 0
@@ -32,7 +35,17 @@ def parse_address(node: str | Address, default_port: int | None = None) -> Addre
     host, port = node.rpartition(":")[::2] if isinstance(node, str) else node
     if not host or not str(port).isdecimal() or not 0 < int(port) < 65536:
         raise ValueError(f"invalid address {node!r}: expected host:port with a port of 1 to 65535")
-    return host.strip("[]"), int(port)
+    host = host[1:-1] if host.startswith("[") and host.endswith("]") else host
+    if not _is_host(host):
+        raise ValueError(f"invalid host {host!r}: expected one name or IP address")
+    return host, int(port)
+
+
+def _is_host(text: str) -> bool:
+    try:
+        return bool(_HOST_NAME.fullmatch(text) or ipaddress.IPv6Address(text))
+    except ValueError:
+        return False
 
 
 def is_unix_socket(address: Address) -> bool:

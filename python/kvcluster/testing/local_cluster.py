@@ -87,7 +87,8 @@ class LocalCluster(ClusterFaults):
             raise ValueError("a cluster needs at least one node")
         super().__init__(range(1, nodes + 1))
         if password_file := (options or {}).get("requirepass-file"):
-            self.client_options["password"] = Path(str(password_file)).read_text().splitlines()[0]
+            text = Path(str(password_file)).read_text("utf-8-sig", "replace")  # The node checks it.
+            self.client_options["password"] = text.partition("\n")[0]
         self._program = Path(bin_dir) / "kvstore" if bin_dir is not None else find_binary("kvstore")
         self._flags: dict[str, str | int] = {
             "follower-mode": follower_mode,

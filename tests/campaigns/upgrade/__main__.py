@@ -71,6 +71,19 @@ def _skip_a_release(seed: int, data_mb: int) -> None:
         Steps(cluster, Load(cluster, seed)).skip_last_release(ledger)
 
 
+def _upgrade_unfinished(seed: int) -> None:
+    print(f"upgrade a cluster that is still at feature level {EARLIER_RELEASE.level}", flush=True)
+    with make_cluster(_OUTPUT / "unfinished", EARLIER_RELEASE.build()) as cluster:
+        steps = Steps(cluster, Load(cluster, seed))
+        steps.reach_last_release(finish=False)
+        steps.upgrade(1)
+        steps.lead_and_crash(2)
+        steps.lead_and_crash(1)
+        steps.upgrade(2)
+        steps.upgrade(3)
+        steps.finish_and_crash(Ledger(cluster))
+
+
 def main() -> int:
     parser = argparse.ArgumentParser(prog="./dev upgrade-test", description=__doc__)
     parser.add_argument("--seed", type=int, default=random.randrange(2**31), help="random seed")
@@ -81,6 +94,7 @@ def main() -> int:
     build_checker(_OUTPUT)
     print(f"seed {seed}, output in {_OUTPUT}", flush=True)
     _skip_a_release(seed, arguments.data_mb)
+    _upgrade_unfinished(seed)
     _upgrade_with_archive(seed, arguments.data_mb)
     print("upgrade a cluster with crashes, snapshots and a downgrade", flush=True)
     with make_cluster(_OUTPUT, EARLIER_RELEASE.build()) as cluster:

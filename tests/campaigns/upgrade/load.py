@@ -165,6 +165,15 @@ def changed_results(here: Connection, other: Connection, key: str, rng: random.R
     assert str(repeated) == str(first), f"EXEC returned {first!r}, and then {repeated!r}"
 
 
+def deadlines(here: Connection, other: Connection, key: str, rng: random.Random) -> None:
+    """From level 6, a session stores the deadline of a new key or a renewal beside its reply."""
+    for sequence, write in enumerate([f"SET {key} v NX PX {HOUR_MS}", f"PEXPIRE {key} {HOUR_MS}"]):
+        once = f"KV.ONCE {key} {sequence + 1} {write}"
+        first, repeated = (_run(node, once) for node in (here, other))
+        assert repeated == first, f"{once} returned {first}, and then {repeated}"
+    _run(rng.choice([here, other]), f"DEL {key}")
+
+
 def streams(here: Connection, other: Connection, key: str, rng: random.Random) -> None:
     """A group receives the entries that survive a cap and XDEL. Its lag depends on the level."""
     cap, unread = rng.randint(2, 5), list[str]()
@@ -217,6 +226,7 @@ _WORKLOADS: tuple[Workload, ...] = (
     users,
     additions,
     limits,
+    deadlines,
     streams,
     clock,
     diagnosis,

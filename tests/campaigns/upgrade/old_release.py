@@ -59,5 +59,5 @@ class OldRelease:
         return cache
 
 
-LAST_RELEASE = OldRelease("0.6.0", "648b1cdd83a63cbb37d680a36a1def1494b1e4be", level=4)
-EARLIER_RELEASE = OldRelease("0.5.0", "669391222f5e51fbd947adc33370c8558e5cf682", level=3)
+LAST_RELEASE = OldRelease("0.7.0", "a6326ce5589c2d5b1f4b437aa1e2538b0e0cbe35", level=5)
+EARLIER_RELEASE = OldRelease("0.6.0", "648b1cdd83a63cbb37d680a36a1def1494b1e4be", level=4)

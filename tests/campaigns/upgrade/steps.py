@@ -50,7 +50,7 @@ class Steps:
         self._names = (f"step{number}" for number in itertools.count())
         self._started_at = time.monotonic()
 
-    def reach_last_release(self) -> None:
+    def reach_last_release(self, *, finish: bool = True) -> None:
         """Upgrades a cluster of the earlier release, whose data and checksums it then keeps."""
         self._announce(f"upgrade from {EARLIER_RELEASE.version} to {LAST_RELEASE.version}")
         self._write_every_type("earlier")
@@ -60,14 +60,16 @@ class Steps:
             self._cluster.wait_for_convergence(timeout=TIMEOUT_SECONDS)
         with self._cluster.client(timeout=TIMEOUT_SECONDS) as client:
             assert admin.upgrade_status(client).level == EARLIER_RELEASE.level
-            admin.finish_upgrade(client)
+            if finish:
+                admin.finish_upgrade(client)
         _check_agreement(self._cluster)
 
     def skip_last_release(self, ledger: Ledger) -> None:
         """This build refuses peers of the earlier release, but upgrades their stopped cluster."""
         cluster = self._cluster
         self._write_every_type("earlier")
-        self._restart_and_expect(1, "cannot skip a release", self._new_bin_dir)
+        advice = f"First run version {LAST_RELEASE.version} on all nodes"
+        self._restart_and_expect(1, advice, self._new_bin_dir)
         ledger.fill(1)  # The other nodes still serve.
         cluster.restart(1, bin_dir=EARLIER_RELEASE.build())
         cluster.wait_for_convergence(timeout=TIMEOUT_SECONDS)
@@ -133,7 +135,7 @@ class Steps:
             cluster.restart(node)
 
     def pause(self, node: int) -> None:
-        """The node is away for so long that a cluster of level 4 makes it close its clients."""
+        """The node is away for so long that it closes its clients' connections."""
         cluster = self._cluster
         with self._under_load(f"pause node {node}"):
             cluster.pause(node)

@@ -28,8 +28,8 @@ foreach(mutant IN ITEMS
         ChangedKeyEvicted ReadFindsDueKey ReadIndexWithoutTime SecondClusterServes
         MajorityForms FollowerReadBeforeNoop ClientsStay
         SubscribeGetsLoading AbandonedWriteRuns UnreadInputRuns StaleForwardAccepted AbsenceIgnored
-        OutageConfirmsPop ConfirmationWithoutMajority ReplyBeforeApply ReplyBeforeInvalidation
-        UnsubscribeBeforeCatchUp)
+        OutageConfirmsPop ReplyBeforeApply ReplyBeforeInvalidation
+        RetransmittedInputRuns UnsubscribeBeforeCatchUp)
   add_test(NAME Mutants.SimulatorFinds${mutant}
            COMMAND kv_sim_mutants --first 1 --seeds 100 --seconds 60 --jobs 2 ${mutant})
   set_tests_properties(Mutants.SimulatorFinds${mutant}
@@ -38,5 +38,9 @@ endforeach()
 # Few seeds have a cache that followers read under a stable leader.
 add_test(NAME Mutants.SimulatorFindsFollowerReadsUnreported
          COMMAND kv_sim_mutants --first 595 --seeds 100 --seconds 30 --jobs 2 FollowerReadsUnreported)
+# Few seeds cut a leader off just before it confirms a pop.
+add_test(NAME Mutants.SimulatorFindsConfirmationWithoutMajority
+         COMMAND kv_sim_mutants --first 180 --seeds 100 --jobs 2 ConfirmationWithoutMajority)
 set_tests_properties(Mutants.SimulatorFindsFollowerReadsUnreported
+                     Mutants.SimulatorFindsConfirmationWithoutMajority
                      PROPERTIES TIMEOUT ${KVCLUSTER_TEST_TIMEOUT_S})

@@ -40,6 +40,11 @@ TEST(Addresses, PortIsOptional) {
   EXPECT_EQ(parse_addresses("a,[::1]", "b"), (std::vector<Address>{{"a", 9001}, {"::1", 9001}}));
 }
 
+TEST(Addresses, SpaceMayFollowComma) {
+  EXPECT_EQ(parse_addresses("a:1, b:2", "c"), (std::vector<Address>{{"a", 1}, {"b", 2}}));
+  EXPECT_FALSE(parse_addresses("a\r", "c"));
+}
+
 TEST(Addresses, RejectsEmptyItem) { EXPECT_FALSE(parse_addresses("a:1,,b:2", "c")); }
 
 }  // namespace

@@ -61,6 +61,16 @@ TEST_F(ClusterClientTest, FailsOverOnMaxClients) {
   EXPECT_EQ(client.call({"SET", "k", "v"}, CommandKind::kWrite), kv::Reply::ok());
 }
 
+TEST_F(ClusterClientTest, RefusedHandshakeLeavesALostWriteUnknown) {
+  FakeNode one(Script{FakeNode::kDisconnect});
+  FakeNode two({}, "-DENIED This node runs in protected mode\r\n");
+  ClusterClient client(options_for({one.address(), two.address()}));
+  const auto reply = client.call({"KV.ONCE", "app", "1", "INCR", "k"}, CommandKind::kWriteOnce);
+  ASSERT_FALSE(reply);
+  EXPECT_EQ(reply.error().code, ErrorCode::kTimeout);
+  EXPECT_THAT(reply.error().context, HasSubstr("DENIED"));
+}
+
 TEST_F(ClusterClientTest, ConnectFailsFastIfUnreachable) {
   auto unused = ReservedPort::reserve();
   ASSERT_TRUE(unused);

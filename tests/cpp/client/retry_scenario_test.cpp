@@ -102,6 +102,10 @@ class Scenario {
       const std::string reply = event.substr(std::string("replies ").size());
       call_->on_reply(
           reply[0] == '-' ? kv::Reply::error(reply.substr(1)) : kv::Reply::simple(reply), now_);
+    } else if (event.starts_with("answers the handshake with -")) {
+      const std::string error = event.substr(event.find('-') + 1);
+      if (is_final_in_handshake(error)) return call_->on_handshake_error(kv::Reply::error(error));
+      call_->on_connection_error(name + ": " + error, false, now_);
     } else if (event == "disconnects") {
       call_->on_connection_error(name + ": disconnected", true, now_);
     } else if (event == "times out") {

@@ -71,13 +71,6 @@ TEST(StatusText, PrintsHealthFieldsAndMembers) {
                           "3       not connected  53   127.0.0.1:9003"));
 }
 
-TEST(StatusText, StaleChecksumShowsItsIndex) {
-  const Reply state = map({{"index", Reply::integer(40)}, {"state", Reply::bulk("0123")}});
-  const Reply raft = map({{"applied_index", Reply::integer(52)}});
-  EXPECT_THAT(status_text(map({{"raft", raft}, {"state", state}})),
-              HasSubstr("checksum: 0123 at 40\n"));
-}
-
 TEST(StatusText, SevenMembersFitOnScreen) {
   std::vector<Reply> members;
   for (int id = 1; id <= 7; ++id) members.push_back(member(id, true, id == 1));

@@ -28,6 +28,7 @@ class TestSocket final : public Socket {
   [[nodiscard]] bool has_unused_input() const override { return !client_.input.empty(); }
   [[nodiscard]] bool has_hung_up() const override { return client_.has_hung_up; }
   [[nodiscard]] Duration age() const override { return client_.age; }
+  [[nodiscard]] Duration acknowledge_input() override { return client_.round_trip; }
   void close_after_flush() override { client_.is_closing = client_.is_flush_due = true; }
   void set_flow(Flow flow) override {
     client_.flow = flow;

@@ -24,7 +24,8 @@ struct TestClient {
   bool is_open = true;
   bool reads = true;  // if false, the output stays in the node
   bool has_hung_up = false;
-  Duration age{};                // when the node accepts the connection
+  Duration age{};  // when the node accepts the connection
+  Duration round_trip{};
   std::size_t buffer_bytes = 0;  // the memory that the socket reports
   Bytes input;                   // not yet consumed by the node
   wire::OutputBuffer output;
@@ -88,7 +89,7 @@ class ClientsTest : public ::testing::Test, node::EventLog, kv::ChangeObserver {
 
   kv::MapTable table;
   kv::StateMachine state{table};
-  replica::ChangeRing ring{8U << 20U};
+  node::ChangeRing ring{8U << 20U};
   View view;
   settings::NodeOptions& options = view.node_options;
   bool holds_requests = false;

@@ -50,7 +50,7 @@ class FakeNodeView : public NodeView, public kv::ProgressReporter {
   }
   [[nodiscard]] const std::string& client_address() const override { return address; }
   [[nodiscard]] const kv::StateMachine* state() const override { return machine; }
-  [[nodiscard]] const replica::ChangeRing* changes() const override { return ring; }
+  [[nodiscard]] const node::ChangeRing* changes() const override { return ring; }
   [[nodiscard]] replica::DurableIndices durable_indices() const override { return durable; }
   [[nodiscard]] std::uint64_t next_time_us() override { return 1000 * estimated_time(); }
   [[nodiscard]] WallMillis estimated_time() const override {
@@ -131,7 +131,7 @@ class FakeNodeView : public NodeView, public kv::ProgressReporter {
   mutable Instant time{};
   Duration clock_step{};  // added to `time` on every call to now()
   const kv::StateMachine* machine = nullptr;
-  const replica::ChangeRing* ring = nullptr;
+  const node::ChangeRing* ring = nullptr;
   replica::DurableIndices durable;
   mutable replica::ServiceState service_state;
   bool has_contact = true;  // with the leader, or as the leader with a majority

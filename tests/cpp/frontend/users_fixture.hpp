@@ -108,7 +108,7 @@ class FrontendUsers : public FrontendTest {
   kv::MapTable table;
   kv::StateMachine state{table};
   script::LuaEngine scripts;
-  replica::ChangeRing ring{1U << 20U};
+  node::ChangeRing ring{1U << 20U};
 };
 
 inline constexpr const char* kCommandDenied = "-NOPERM this user has no permissions to run the '";

@@ -11,6 +11,7 @@
 #include <fstream>
 #include <sstream>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "settings/setting_text.hpp"
@@ -252,13 +253,9 @@ TEST(CliOptions, RejectsInvalidPasswordFile) {
   EXPECT_TRUE(contains(parse_error("--requirepass-file /"), "regular file"));
 }
 
-TEST(CliOptions, RedirectMeansProxyWithClusterEnabled) {
-  for (const auto& node :
-       {parse_ok("--follower-mode redirect"), parse_ok("", {"KVSTORE_FOLLOWER_MODE=redirect"}),
-        parse_ok("", {"KVSTORE_CLUSTER_ENABLED=true"})}) {
-    EXPECT_EQ(node.follower_mode, settings::FollowerMode::kProxy);
-    EXPECT_TRUE(node.cluster_enabled);
-  }
+TEST(CliOptions, ClusterEnabledReplacesRedirect) {
+  EXPECT_TRUE(contains(parse_error("--follower-mode redirect"), "Use --cluster-enabled"));
+  EXPECT_TRUE(parse_ok("", {"KVSTORE_CLUSTER_ENABLED=true"}).cluster_enabled);
   EXPECT_FALSE(parse_ok("").cluster_enabled);
   EXPECT_TRUE(contains(parse_error("--cluster-enabled --follower-mode reject"), "requires"));
 }
@@ -297,14 +294,17 @@ TEST(CliOptions, RejectsUnknownConfigKey) {
 
 TEST(CliOptions, RejectsRepeatedConfigKey) {
   const TemporaryFile file("port = 1\nid = 1\nport = 2\n", 0600);
-  EXPECT_TRUE(contains(parse_error("--config " + file.path()), "'port' is set more than once"));
+  EXPECT_TRUE(
+      contains(parse_error("--config " + file.path()),
+               ":3: Error while parsing key-value pair: cannot redefine existing integer 'port'"));
 }
 
 TEST(CliOptions, PathsInConfigFileAreRelativeToIt) {
   const TemporaryFile password("secret\n", 0600);
   const std::filesystem::path path = password.path();
   const TemporaryFile file(
-      "data-dir = d\nlog-file = /l\nrequirepass-file = " + path.filename().string(), 0600);
+      "data-dir = 'd'\nlog-file = '/l'\nrequirepass-file = '" + path.filename().string() + "'",
+      0600);
   const settings::NodeOptions node = parse_ok("--config " + file.path());
   EXPECT_EQ(node.password_file, password.path());
   EXPECT_EQ(node.data_dir, path.parent_path() / "d");
@@ -312,8 +312,123 @@ TEST(CliOptions, PathsInConfigFileAreRelativeToIt) {
   EXPECT_EQ(parse_ok("--data-dir e --config " + file.path()).data_dir, "e");
 }
 
+settings::NodeOptions config_ok(const std::string& text) {
+  return parse_ok("--config " + TemporaryFile(text, 0600).path());
+}
+
+std::string config_error(const std::string& text) {
+  return parse_error("--config " + TemporaryFile(text, 0600).path());
+}
+
+TEST(CliOptions, ConfigFileIsToml) {
+  const settings::NodeOptions node = config_ok(
+      "\ufeffid = 1\r\ndata-dir = \"/srv/disk#1\"  # note\r\nmax-connections = 10_000\r\n"
+      "peers = [\r\n  9002,  # note\r\n  \"9003\",\r\n]\r\nunixsocketperm = 0o770\r\n"
+      "host = ['127.0.0.1', '::1']\r\nlease-reads = 'yes'\r\nlog-file = ''\r\n");
+  EXPECT_EQ(node.data_dir, "/srv/disk#1");
+  EXPECT_EQ(node.client_limits.max_connections, 10'000U);
+  EXPECT_EQ(node.peers, (std::vector<settings::PeerAddress>{kPeer2, kPeer3}));
+  EXPECT_EQ(node.socket_mode(), 0770U);
+  EXPECT_EQ(node.host, "127.0.0.1,::1");
+  EXPECT_TRUE(node.lease_reads);
+  EXPECT_EQ(node.log_file, "");
+  EXPECT_TRUE(config_ok("peers = []").peers.empty());
+}
+
+TEST(CliOptions, ListsTakeSpacesAndArrays) {
+  EXPECT_EQ(config_ok("peers = '9002, 9003,'").peers,
+            (std::vector<settings::PeerAddress>{kPeer2, kPeer3}));
+  for (const char* text : {"join = ['a:1', 'b:2']", "join = 'a:1, b:2'"}) {
+    EXPECT_EQ(join_addresses(config_ok(text)), (std::vector<Endpoint>{{"a", 1}, {"b", 2}}));
+  }
+  EXPECT_TRUE(contains(parse_error("--peers ,"), "lists no node"));
+  EXPECT_TRUE(contains(parse_error("--join ,"), "lists no address"));
+  EXPECT_TRUE(contains(config_error("port = [1, 2]"), "wrong type"));
+}
+
+TEST(CliOptions, RejectsEmptyValuesInConfigFile) {
+  for (const char* text : {"allow-no-password = ''", "tls-cert-file = ''", "data-dir = ''",
+                           "join = []", "peers = ['9002', '']", "eviction-databases = []"}) {
+    EXPECT_TRUE(contains(config_error(text), " is empty")) << text;
+  }
+}
+
+TEST(CliOptions, ErrorPrintsTheCorrectedLine) {
+  const std::vector<std::pair<std::string, std::string>> lines{
+      {"data-dir = /srv/kv  ; note", R"(data-dir = "/srv/kv")"},
+      {"data-dir = \"/srv/kv", R"(data-dir = "/srv/kv")"},
+      {"data-dir = \u201c/srv/kv\u201d", R"(data-dir = "/srv/kv")"},
+      {"data-dir = /srv/Al's", R"(data-dir = "/srv/Al's")"},
+      {"data-dir = 1.10", R"(data-dir = "1.10")"},
+      {"memory-bytes=1GiB\r", R"(memory-bytes = "1GiB")"},
+      {"host = ::1", R"(host = "::1")"},
+      {"peers = [2@a:1, 3@b:1]", R"(peers = "2@a:1, 3@b:1")"},
+      {"unixsocketperm = 0770", R"(unixsocketperm = "0770")"},
+      {"id = 010", "id = 10"},
+      {"port: 9002", "port = 9002"},
+      {"lease-reads", "lease-reads = true"},
+      {"lease-reads = no", R"(lease-reads = "no")"},
+      {"; note", "# COMMENT"}};
+  for (const auto& [line, corrected] : lines) {
+    const std::string error = config_error("seed = 1\n" + line + "\npriority = 1\n");
+    EXPECT_TRUE(contains(error, ":2: ")) << error;
+    EXPECT_TRUE(contains(error, "Write the line as: " + corrected + " (see")) << error;
+  }
+  EXPECT_FALSE(contains(config_error("requirepass = hunter2"), "hunter2"));
+}
+
+TEST(CliOptions, RejectsOtherEncodingsOfConfigFile) {
+  EXPECT_TRUE(contains(config_error("# note\rid = 2\r"), "LF or CRLF"));
+  EXPECT_TRUE(contains(config_error(std::string("\xff\xfei\0d\0", 6)), "UTF-8"));
+}
+
+TEST(CliOptions, NumbersAreDecimal) {
+  for (const char* line : {"--id 010", "--port 0x10", "--http-port 010", "--seed -1",
+                           "--seed 99999999999999999999", "--max-connections 0100"}) {
+    EXPECT_TRUE(contains(parse_error(line), "must be a whole number")) << line;
+  }
+  EXPECT_EQ(parse_ok("--id 02").id, NodeId(2));
+}
+
+TEST(CliOptions, SwitchTakesOnlyWordsForYesAndNo) {
+  for (const std::string value : {"2", "1st", "+", "false\r", "\"false\""}) {
+    EXPECT_TRUE(contains(parse_error("", {"KVSTORE_ALLOW_NO_PASSWORD=" + value}), "not in"));
+  }
+  EXPECT_TRUE(parse_ok("", {"KVSTORE_LEASE_READS=True"}).lease_reads);
+  EXPECT_FALSE(parse_ok("", {"KVSTORE_LEASE_READS=OFF"}).lease_reads);
+}
+
+TEST(CliOptions, RejectsMalformedHosts) {
+  for (const std::string host : {"kv1\n", "kv1 ", "\"kv1\"", "kv1:9001", "[::1]", "a,b", "$(POD)",
+                                 "http://kv1", "010.0.0.1", "10.0.1"}) {
+    EXPECT_TRUE(contains(parse_error("", {"KVSTORE_ADVERTISE=" + host}), "must be an IP address"));
+  }
+  EXPECT_TRUE(contains(parse_error("", {"KVSTORE_HOST=::1\r"}), "'::1\\x0d' must be"));
+  EXPECT_TRUE(contains(parse_error("--id 1 --peers 2@010.0.0.1:1"), "must be an IP address"));
+  EXPECT_TRUE(contains(parse_error("--join a/b:1"), "invalid address"));
+  // The last one is the name of a container.
+  for (const std::string host : {"kv_1.example.", "fe80::1%lo", "10.0.0.1", "012345678901"}) {
+    EXPECT_EQ(parse_ok("--advertise " + host).advertise, host);
+  }
+}
+
+TEST(CliOptions, RejectsPathWithRemainsOfAnEnvironmentFile) {
+  for (const std::string path : {"/data\r", "/data ", " /data", "\"/data\""}) {
+    EXPECT_TRUE(contains(parse_error("", {"KVSTORE_DATA_DIR=" + path}), "Remove them")) << path;
+  }
+  EXPECT_TRUE(contains(config_error(R"(data-dir = "my\new")"), "control character"));
+  EXPECT_EQ(parse_ok("", {"KVSTORE_DATA_DIR=/Al's data"}).data_dir, "/Al's data");
+}
+
+TEST(CliOptions, NeverTurnsAllAutomaticDumpsOff) {
+  const std::string flags = "--dump-file d --dump-link l --dump-at-stop --dump-interval-ms ";
+  EXPECT_EQ(parse_ok(flags + "never").dump_interval, Duration::zero());
+  EXPECT_FALSE(parse_ok(flags + "never").needs_final_dump());
+  EXPECT_TRUE(parse_ok(flags + "0").needs_final_dump());
+}
+
 TEST(CliOptions, UnitsWorkInEverySource) {
-  const TemporaryFile file("memory-bytes = \"1 GiB\"  # comment\nslowlog-log-slower-than = 2ms\n",
+  const TemporaryFile file("memory-bytes = \"1 GiB\"  # comment\nslowlog-log-slower-than = '2ms'\n",
                            0600);
   const settings::NodeOptions node =
       parse_ok("--election-timeout-ms 500ms-1.5s --config " + file.path(),
@@ -364,6 +479,10 @@ TEST(CliOptions, NoPasswordMayEqualAPeerSecret) {
   const std::string shared(32, 's');
   const TemporaryFile passwords("first\n" + shared, 0600);
   const TemporaryFile secrets(std::string(32, 'x') + "\n" + shared, 0600);
+  const TemporaryFile marked("\ufeff" + shared, 0600);
+  EXPECT_TRUE(contains(parse_error("--requirepass-file " + passwords.path() +
+                                   " --peer-secret-file " + marked.path()),
+                       "must differ from the peer secret"));
   EXPECT_TRUE(contains(parse_error("--requirepass-file " + passwords.path() +
                                    " --peer-secret-file " + secrets.path()),
                        "must differ from the peer secret"));

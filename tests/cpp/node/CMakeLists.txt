@@ -1,6 +1,8 @@
 kv_test(node
   SOURCES
     backups_test.cpp
+    bootstrap_test.cpp
+    change_ring_test.cpp
     checkpoint_policy_test.cpp
     checkpoint_scheduler_test.cpp
     checkpoint_worker_test.cpp

@@ -44,7 +44,7 @@ TEST_F(SchedulerTest, WatchHistorySurvivesCompactionAndRestart) {
   first().options.watch_buffer_bytes = 1U << 20U;
   start_with_large_key();
   call({"SET", "watched", "value"});
-  replica::ChangeRing::Cursor cursor{.next = applied()};
+  ChangeRing::Cursor cursor{.next = applied()};
   delete_large_key();
   ASSERT_THAT(logged("compacted"), SizeIs(1));
   ASSERT_LE(first()->changes()->oldest(), cursor.next);
@@ -68,7 +68,7 @@ TEST_F(SchedulerTest, WatchHistorySurvivesRestartAfterEachCheckpoint) {
     const Index oldest = first()->changes()->oldest();
     const auto history = [&] {
       std::map<Index, Bytes> keys;
-      replica::ChangeRing::Cursor cursor{.next = oldest};
+      ChangeRing::Cursor cursor{.next = oldest};
       Bytes key;
       const auto visit = [&](const kv::Change& change) { key = change.key; };
       while (const auto revision = first()->changes()->read(cursor, visit)) keys[*revision] = key;

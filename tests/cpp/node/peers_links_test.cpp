@@ -39,7 +39,6 @@ TEST_F(PeersTest, SwitchOfEitherLinkIsNotALostLeader) {
   join();
   connect(hello(2, make_id(1)));
   peers->link_replaced(now(), NodeId(2));
-  EXPECT_THAT(peers->take_lost(), ElementsAre(NodeId(2)));
   ASSERT_TRUE(peers->inbound_up(now(), hello(2, make_id(1))));
   EXPECT_THAT(peers->take_lost(), IsEmpty());
   EXPECT_EQ(std::ranges::count(events, "introduced 2"), 3);
@@ -49,6 +48,27 @@ TEST_F(PeersTest, SwitchOfEitherLinkIsNotALostLeader) {
   restarted.run_id = 1;
   ASSERT_TRUE(peers->inbound_up(now(), restarted));
   EXPECT_EQ(cluster.at(1).core().leader(), kNoNode);
+  EXPECT_THAT(peers->take_lost(), ElementsAre(NodeId(2)));
+}
+
+// The leader releases the snapshot of a lost peer.
+TEST_F(PeersTest, SwitchDuringARepairDiscardsAcknowledgementsButDoesNotLoseThePeer) {
+  cluster.make_leader(1);
+  join();
+  replica::Hello remote = hello(2, make_id(1));
+  remote.log_lost = true;
+  connect(remote);
+  cluster.run_ms(100);
+  const auto match_index = [&] { return cluster.at(1).core().status().peers.at(0).match_index; };
+  ASSERT_GT(match_index(), Index(0));
+  ASSERT_TRUE(peers->inbound_up(now(), remote));
+  EXPECT_EQ(match_index(), Index(0));
+
+  cluster.run_ms(100);
+  remote.log_lost = false;
+  ASSERT_TRUE(peers->inbound_up(now(), remote));
+  EXPECT_GT(match_index(), Index(0));
+  EXPECT_THAT(peers->take_lost(), IsEmpty());
 }
 
 // Models a cloned machine, or a second process started from a copy of the data directory.

@@ -170,7 +170,7 @@ class RareFaultTest : public NodeTest {
   UncheckedDisk unchecked;
   StuckPorts stuck;
   std::optional<Ports> ports;
-  replica::ChangeRing changes{0};
+  ChangeRing changes{0};
   Quota quota{{.min_free_bytes = 64'000}};
 };
 

@@ -378,6 +378,65 @@ TEST(RaftSnapshot, StaleReplyDoesNotRewindTransfer) {
   EXPECT_FALSE(cluster.at(1).snapshot_reads.empty());
 }
 
+// The follower has stored the first chunk, and the second is lost with the connection.
+class RaftSnapshotRedial : public ::testing::TestWithParam<bool> {
+ protected:
+  RaftSnapshotRedial() {
+    connect(/*run_id=*/1);
+    cluster.at(1).hold_snapshots = true;
+    cluster.heal_all();
+    cluster.advance(250ms);
+    for (const std::uint64_t offset : {0U, 4U}) {
+      cluster.run_until_idle();
+      static_cast<void>(cluster.step(
+          1, SnapshotChunk{node_id(3), cluster.at(1).disk.checkpoint.last, cluster.configuration(),
+                           offset, Slice::copy_of("part"), false}));
+    }
+    cluster.drop(1, 3);
+  }
+
+  void connect(std::uint64_t run_id) {
+    static_cast<void>(cluster.step(
+        1, PeerConnected{.peer = node_id(3), .log_lost = GetParam(), .run_id = run_id}));
+  }
+  // Returns the offset of the leader's next read.
+  std::uint64_t next_read() {
+    cluster.at(1).snapshot_reads.clear();
+    cluster.run_until_idle();
+    const auto& reads = cluster.at(1).snapshot_reads;
+    return reads.empty() ? UINT64_MAX : reads.back().offset;
+  }
+
+  Cluster cluster = cluster_with_lagging_follower();
+};
+
+TEST_P(RaftSnapshotRedial, ContinuesAtOnceOnANewConnection) {
+  connect(/*run_id=*/1);
+  EXPECT_EQ(next_read(), 8U);
+}
+
+TEST_P(RaftSnapshotRedial, ContinuesIfOnlyTheReplyWasLost) {
+  connect(/*run_id=*/1);
+  cluster.cut_one_way(3, 1);
+  ASSERT_EQ(next_read(), UINT64_MAX);
+  cluster.heal_all();
+  connect(/*run_id=*/1);
+  EXPECT_EQ(next_read(), 8U);
+}
+
+TEST_P(RaftSnapshotRedial, StartsOverAfterARestart) {
+  connect(/*run_id=*/2);
+  EXPECT_EQ(next_read(), 0U);
+}
+
+TEST_P(RaftSnapshotRedial, StartsOverIfTheSameProcessHasDiscardedItsPart) {
+  cluster.restart(3);
+  connect(/*run_id=*/1);
+  EXPECT_EQ(next_read(), 0U);
+}
+
+INSTANTIATE_TEST_SUITE_P(InRepair, RaftSnapshotRedial, ::testing::Bool());
+
 // Installing a snapshot of already committed entries could roll back the state machine.
 TEST(RaftSnapshot, ObsoleteSnapshotIsAckedButNotStored) {
   Cluster cluster({});

@@ -2,15 +2,14 @@ kv_test(replica
   SOURCES
     absence_test.cpp
     backlog_test.cpp dry_run_queue_test.cpp
-    bootstrap_test.cpp
-    change_ring_test.cpp
+    agreed_quota_test.cpp
     cluster_clock_test.cpp
     contact_test.cpp
     data_quota_test.cpp eviction_test.cpp failover_test.cpp
     expired_reads_test.cpp
     follower_reads_test.cpp
     forged_forwarding_test.cpp
-    forwarder_test.cpp
+    write_queues_test.cpp
     hash_under_load_test.cpp
     health_test.cpp
     held_replies_test.cpp

@@ -11,8 +11,7 @@ using Ids = std::vector<std::uint64_t>;
 // Node 1 is the first leader.
 class Absences : public ReplicaCluster {
  public:
-  explicit Absences(std::uint64_t size = 3, FeatureLevel level = kSupportedLevels.newest)
-      : ReplicaCluster(size, true, 0, Options{}.max_reply_bytes, level), size_(size) {
+  explicit Absences(std::uint64_t size = 3) : ReplicaCluster(size), size_(size) {
     make_leader(1);
     run_ms(10'000);  // no absence is longer than the node's uptime
   }
@@ -137,6 +136,17 @@ TEST(Absence, TimeUnderEarlierLeadersCounts) {
   }
 }
 
+TEST(Absence, ShortTimeUnderTheLastLeaderCounts) {
+  Absences cluster;
+  cluster.pause(3);
+  cluster.run_ms(1700);
+  cluster.make_leader(2);
+  cluster.run_ms(380);
+  cluster.resume(3);
+  cluster.run_ms(1000);
+  EXPECT_EQ(cluster.restarted(), Ids{3});
+}
+
 TEST(Absence, TimeUntilTheLastWriteCountsAfterTheOthersRestart) {
   Absences cluster;
   cluster.isolate(3);
@@ -169,6 +179,15 @@ TEST(Absence, VotersTellTheNextLeaderHowLongTheClusterHasServed) {
     cluster.run_ms(1000);
     EXPECT_EQ(cluster.restarted(), Ids{3}) << "winner " << winner;
   }
+}
+
+TEST(Absence, ServiceInTheFutureIsNoAbsence) {
+  Absences cluster;
+  const ContactAck ack{.served_until = cluster.wall() + 9000};
+  ASSERT_TRUE(cluster.at(2).receive(cluster.now(), NodeId(3), ack));
+  cluster.make_leader(2);
+  cluster.run_ms(1000);
+  EXPECT_EQ(cluster.restarted(), Ids{});
 }
 
 TEST(Absence, MemberThatIsNotHeardHasNoLeaderAndRestartsAtTheEnd) {
@@ -207,9 +226,12 @@ TEST(Absence, LongRequestIsNoOutage) {
   }
 }
 
-// The third level has no reports, so the node must notice the pause by itself.
+// Without reports, the node must notice the pause by itself.
 TEST(Absence, PauseInsideAnIterationIsNoLongRequest) {
-  Absences cluster(3, kThirdLevel);
+  Absences cluster;
+  cluster.should_drop = [](const PeerMessage& message) {
+    return std::holds_alternative<ContactReport>(message);
+  };
   cluster.pause(2);
   cluster.run_ms(3000);
   cluster.at(2).resumed(cluster.now(), std::chrono::seconds(3), /*was_interrupted=*/true);
@@ -222,31 +244,6 @@ TEST(Absence, OnlyVoterIsNeverAway) {
   Absences cluster(1);
   cluster.pause_for_ms({1}, 8000);
   EXPECT_EQ(cluster.had_outage(), Ids{});
-}
-
-TEST(Absence, ThirdLevelSendsNoReports) {
-  Absences cluster(3, kThirdLevel);
-  cluster.should_drop = [](const PeerMessage& message) {
-    EXPECT_FALSE(std::holds_alternative<ContactReport>(message) ||
-                 std::holds_alternative<ContactAck>(message));
-    return false;
-  };
-  cluster.pause_for_ms({2}, 3000);
-  EXPECT_EQ(cluster.had_outage(), Ids{2});
-  EXPECT_EQ(cluster.call(2, {"INCR", "n"}).reply, kv::Reply::integer(1));
-  cluster.make_leader(3);
-  EXPECT_EQ(cluster.call(2, {"INCR", "n"}).reply, kv::Reply::integer(2));
-}
-
-TEST(Absence, RaisingTheLevelForgetsEarlierAbsences) {
-  Absences cluster(3, kThirdLevel);
-  cluster.pause_for_ms({2}, 3000);
-  ASSERT_TRUE(cluster.at(1).change_members(cluster.now(), raft::RaiseLevel{kFourthLevel}, false));
-  EXPECT_EQ(cluster.call(2, {"INCR", "n"}).reply, kv::Reply::integer(1));
-  cluster.make_leader(3);
-  EXPECT_EQ(cluster.restarted(), Ids{});
-  cluster.pause_for_ms({2}, 3000);
-  EXPECT_EQ(cluster.restarted(), Ids{2});
 }
 
 TEST(Absence, LeaderDeclinesWritesUntilTheMemberAcknowledges) {
@@ -441,15 +438,6 @@ TEST(Absence, AnnouncedSilenceIsNoPartOfAnAbsence) {
   ASSERT_TRUE(cluster.at(1).receive(cluster.now(), NodeId(2), Busy{}));
   cluster.pause_for_ms({2}, 5000);
   EXPECT_NEAR(cluster.absence_s(2), 3.0, 0.1);  // an announcement covers two seconds
-}
-
-TEST(Absence, RaisingTheLevelKeepsAnOngoingAbsence) {
-  Absences cluster(3, kThirdLevel);
-  cluster.pause(2);
-  cluster.run_ms(3000);
-  ASSERT_TRUE(cluster.at(1).change_members(cluster.now(), raft::RaiseLevel{kFourthLevel}, false));
-  cluster.pause_for_ms({2}, 100);
-  EXPECT_EQ(cluster.restarted(), Ids{2});
 }
 
 TEST(Absence, ShortAbsencesBeforeAndAfterLeadingDoNotAddUp) {

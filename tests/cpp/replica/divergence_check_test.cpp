@@ -35,7 +35,7 @@ raft::Configuration three_voters() {
 // A learner must be checked too, or it could be promoted with a diverged state.
 TEST(DivergenceCheck, LearnersReceiveVerdictsButDoNotCount) {
   DivergenceCheck check(NodeId(1));
-  ASSERT_TRUE(check.open(digests(10, 5)));
+  ASSERT_FALSE(check.compare(digests(10, 5), three_voters()).empty());
   EXPECT_TRUE(check.on_follower_report(NodeId(4), report(10, 6), three_voters()).empty());
   EXPECT_TRUE(check.on_follower_report(NodeId(5), report(10, 6), three_voters()).empty());
   EXPECT_EQ(check.on_follower_report(NodeId(2), report(10, 5), three_voters()).size(), 2U);
@@ -44,7 +44,7 @@ TEST(DivergenceCheck, LearnersReceiveVerdictsButDoNotCount) {
 
 TEST(DivergenceCheck, MatchingQuorumVerifiesIndex) {
   DivergenceCheck check(NodeId(1));
-  ASSERT_TRUE(check.open(digests(10, 5)));
+  ASSERT_FALSE(check.compare(digests(10, 5), three_voters()).empty());
   EXPECT_EQ(check.status().verified, Index(0));
   EXPECT_TRUE(check.on_follower_report(NodeId(2), report(10, 5), three_voters()).empty());
   EXPECT_EQ(check.status().verified, Index(10));
@@ -52,7 +52,7 @@ TEST(DivergenceCheck, MatchingQuorumVerifiesIndex) {
 
 TEST(DivergenceCheck, MinorityReceivesMajorityRoot) {
   DivergenceCheck check(NodeId(1));
-  ASSERT_TRUE(check.open(digests(10, 5)));
+  ASSERT_FALSE(check.compare(digests(10, 5), three_voters()).empty());
   EXPECT_TRUE(check.on_follower_report(NodeId(3), report(10, 6), three_voters()).empty());
   const auto verdicts = check.on_follower_report(NodeId(2), report(10, 5), three_voters());
   ASSERT_EQ(verdicts.size(), 1U);
@@ -64,7 +64,7 @@ TEST(DivergenceCheck, MinorityReceivesMajorityRoot) {
 
 TEST(DivergenceCheck, OutvotedLeaderIsDiverged) {
   DivergenceCheck check(NodeId(1));
-  ASSERT_TRUE(check.open(digests(10, 5)));
+  ASSERT_FALSE(check.compare(digests(10, 5), three_voters()).empty());
   EXPECT_TRUE(check.on_follower_report(NodeId(2), report(10, 6), three_voters()).empty());
   EXPECT_TRUE(check.on_follower_report(NodeId(3), report(10, 6), three_voters()).empty());
   EXPECT_TRUE(check.status().diverged);
@@ -73,7 +73,7 @@ TEST(DivergenceCheck, OutvotedLeaderIsDiverged) {
 TEST(DivergenceCheck, DistinguishesHistoryFromStateDivergence) {
   for (const bool history_differs : {false, true}) {
     DivergenceCheck check(NodeId(1));
-    ASSERT_TRUE(check.open(digests(10, 5)));
+    ASSERT_FALSE(check.compare(digests(10, 5), three_voters()).empty());
     ChecksumReport follower_report = report(10, 6);
     if (!history_differs) follower_report.history = digest(5);
     EXPECT_TRUE(check.on_follower_report(NodeId(2), follower_report, three_voters()).empty());
@@ -85,7 +85,7 @@ TEST(DivergenceCheck, DistinguishesHistoryFromStateDivergence) {
 
 TEST(DivergenceCheck, TieIsInconclusive) {
   DivergenceCheck check(NodeId(1));
-  ASSERT_TRUE(check.open(digests(10, 5)));
+  ASSERT_FALSE(check.compare(digests(10, 5), three_voters()).empty());
   EXPECT_TRUE(check.on_follower_report(NodeId(2), report(10, 6), three_voters()).empty());
   EXPECT_EQ(check.status().verified, Index(0));
   EXPECT_FALSE(check.status().diverged);
@@ -94,24 +94,43 @@ TEST(DivergenceCheck, TieIsInconclusive) {
 
 TEST(DivergenceCheck, IgnoresReportForDifferentIndex) {
   DivergenceCheck check(NodeId(1));
-  ASSERT_TRUE(check.open(digests(10, 5)));
+  ASSERT_FALSE(check.compare(digests(10, 5), three_voters()).empty());
   EXPECT_TRUE(check.on_follower_report(NodeId(2), report(9, 6), three_voters()).empty());
   EXPECT_EQ(check.status().comparisons, 0U);
 }
 
 TEST(DivergenceCheck, IgnoresDuplicateReport) {
   DivergenceCheck check(NodeId(1));
-  ASSERT_TRUE(check.open(digests(10, 5)));
+  ASSERT_FALSE(check.compare(digests(10, 5), three_voters()).empty());
   EXPECT_TRUE(check.on_follower_report(NodeId(2), report(10, 6), three_voters()).empty());
   EXPECT_TRUE(check.on_follower_report(NodeId(2), report(10, 6), three_voters()).empty());
   EXPECT_FALSE(check.status().diverged);
 }
 
-TEST(DivergenceCheck, OneComparisonPerIndex) {
+TEST(DivergenceCheck, AsksEachMemberUntilItRepliesAtThatIndex) {
   DivergenceCheck check(NodeId(1));
-  EXPECT_TRUE(check.open(digests(10, 5)));
-  EXPECT_FALSE(check.open(digests(10, 5)));
-  EXPECT_TRUE(check.open(digests(11, 5)));
+  EXPECT_EQ(check.compare(digests(10, 5), three_voters()).size(), 4U);
+  for (const std::uint64_t id : {2U, 4U, 5U})
+    EXPECT_TRUE(check.on_follower_report(NodeId(id), report(10, 5), three_voters()).empty());
+  const auto repeated = check.compare(digests(10, 5), three_voters());
+  ASSERT_EQ(repeated.size(), 1U);
+  EXPECT_EQ(repeated[0].to, NodeId(3));
+  EXPECT_EQ(check.compare(digests(11, 5), three_voters()).size(), 4U);
+}
+
+TEST(DivergenceCheck, MemberThatReconnectsIsComparedAgainAtOnce) {
+  DivergenceCheck check(NodeId(1));
+  ASSERT_TRUE(check.begin_round(Instant(), std::chrono::seconds(1)));
+  ASSERT_FALSE(check.compare(digests(10, 5), three_voters()).empty());
+  for (const std::uint64_t id : {2U, 3U, 4U, 5U})
+    EXPECT_TRUE(check.on_follower_report(NodeId(id), report(10, 5), three_voters()).empty());
+  EXPECT_FALSE(check.is_due(Instant()));
+  check.on_connected(NodeId(3));
+  EXPECT_TRUE(check.is_due(Instant()));
+  EXPECT_EQ(check.compare(digests(10, 5), three_voters()).size(), 1U);
+  const auto verdicts = check.on_follower_report(NodeId(3), report(10, 6), three_voters());
+  ASSERT_EQ(verdicts.size(), 1U);
+  EXPECT_EQ(verdicts[0].to, NodeId(3));
 }
 
 class FollowerRootCheck : public testing::Test {
@@ -145,6 +164,7 @@ TEST_F(FollowerRootCheck, DoesNotVerifyPastIndex) {
 TEST_F(FollowerRootCheck, MismatchingVerdictMarksDiverged) {
   apply_one();
   ASSERT_TRUE(check.on_leader_report(NodeId(1), report(1, 5), state));
+  EXPECT_TRUE(check.status().differs_from_leader);
   EXPECT_FALSE(check.status().diverged);
   check.on_verdict({Index(1), digest(5), digest(5)});
   EXPECT_TRUE(check.status().diverged);

@@ -174,23 +174,20 @@ TEST(DryRunQueue, WritesOfUnknownConnectionsAreNotOvertakenByTheirNode) {
 }
 
 TEST(ExecutionTime, IncludesTheDryRunOnTheLeader) {
-  for (const FeatureLevel level : {kSecondLevel, kThirdLevel}) {
-    ReplicaCluster cluster(3, /*forward=*/true, /*unbound=*/0, Options{}.max_reply_bytes, level);
-    const auto leader = cluster.wait_for_leader();
-    const auto follower = cluster.other_than(leader);
-    cluster.clock_steps = {{leader, Duration(100)}, {follower, Duration(1)}};
-    const auto time = [&](std::uint64_t node, const std::vector<std::string>& command) {
-      return cluster.call(node, command).execution_time.count();
-    };
-    EXPECT_EQ(time(leader, {"SET", "k", "v"}), 100);
-    EXPECT_EQ(time(leader, {"EVAL", "return 1", "0"}), 200);
-    EXPECT_EQ(time(follower, {"GET", "k"}), 1);
-    const bool is_reported = level >= kThirdLevel;
-    // The follower computes a large reply itself.
-    EXPECT_EQ(time(follower, {"EVAL", "return ('x'):rep(9999)", "0"}), is_reported ? 101 : 1);
-    cluster.hold_apply(follower);
-    EXPECT_EQ(time(follower, {"EVAL", "return 1", "0"}), is_reported ? 200 : 0);
-  }
+  ReplicaCluster cluster(3);
+  const auto leader = cluster.wait_for_leader();
+  const auto follower = cluster.other_than(leader);
+  cluster.clock_steps = {{leader, Duration(100)}, {follower, Duration(1)}};
+  const auto time = [&](std::uint64_t node, const std::vector<std::string>& command) {
+    return cluster.call(node, command).execution_time.count();
+  };
+  EXPECT_EQ(time(leader, {"SET", "k", "v"}), 100);
+  EXPECT_EQ(time(leader, {"EVAL", "return 1", "0"}), 200);
+  EXPECT_EQ(time(follower, {"GET", "k"}), 1);
+  // The follower computes a large reply itself.
+  EXPECT_EQ(time(follower, {"EVAL", "return ('x'):rep(9999)", "0"}), 101);
+  cluster.hold_apply(follower);
+  EXPECT_EQ(time(follower, {"EVAL", "return 1", "0"}), 200);
 }
 
 }  // namespace

@@ -280,5 +280,29 @@ TEST(BriefRead, WaitsForOneElectionInAllWhetherTheNodeLagsOrHasNoLeader) {
   EXPECT_TRUE(has_failed_after_ms(0));
 }
 
+TEST(BriefRead, ConnectionWaitsOnlyOnceForTheSameLag) {
+  ReplicaCluster cluster;
+  cluster.make_leader(1);
+  const auto ends_within_ms = [&](std::int64_t ms, std::uint64_t connection) {
+    const std::uint64_t id = cluster.submit(2, {"GET", "k"}, connection);
+    cluster.mark_last_brief(2);
+    cluster.iterate(2);
+    cluster.run_ms(ms);
+    return cluster.completions.contains(id);
+  };
+  cluster.hold_apply(2);
+  cluster.call(1, {"SET", "k", "v"});
+  EXPECT_TRUE(ends_within_ms(700, 1));
+  EXPECT_TRUE(ends_within_ms(0, 1));
+  EXPECT_TRUE(ends_within_ms(0, 1));
+  EXPECT_FALSE(ends_within_ms(100, 2));
+
+  cluster.release_apply(2);
+  cluster.run_ms(100);
+  cluster.hold_apply(2);
+  cluster.call(1, {"SET", "k", "w"});
+  EXPECT_FALSE(ends_within_ms(500, 1));
+}
+
 }  // namespace
 }  // namespace kvcluster::replica

@@ -9,8 +9,7 @@ namespace {
 // Node 1 leads, and node 2 has the clients.
 class Tracking : public ReplicaCluster {
  public:
-  explicit Tracking(FeatureLevel level = kSupportedLevels.newest)
-      : ReplicaCluster(3, true, 0, Options{}.max_reply_bytes, level) {
+  Tracking() : ReplicaCluster(3) {
     make_leader(1);
     run_ms(1000);
     has_tracking_clients = true;
@@ -36,17 +35,6 @@ TEST(HeldReplies, NothingIsHeldWithoutTrackingClients) {
   cluster.has_tracking_clients = false;
   const Completion& completion = cluster.completions.at(cluster.write());
   EXPECT_LT(completion.applied, completion.index);
-}
-
-TEST(HeldReplies, EarlierLevelWaitsForTheUsualCommitNotice) {
-  Tracking cluster(kFourthLevel);
-  cluster.should_drop = [](const PeerMessage& message) {
-    EXPECT_FALSE(std::holds_alternative<AwaitedForward>(message));
-    return false;
-  };
-  const std::uint64_t id = cluster.write();
-  cluster.run_ms(2);
-  EXPECT_EQ(cluster.completions.at(id).applied, cluster.completions.at(id).index);
 }
 
 TEST(HeldReplies, FollowerThatLagsRepliesWithinASecond) {

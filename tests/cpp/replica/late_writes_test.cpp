@@ -49,12 +49,13 @@ class LateWrites : public testing::TestWithParam<std::uint64_t> {
     cluster.make_leader(1);
     return completion;
   }
-  bool is_withheld(std::uint64_t write, std::int64_t pause_ms) {
+  bool is_withheld(std::uint64_t write, std::int64_t pause_ms,
+                   const std::string& code = "UNCERTAIN") {
     const Completion completion = reply_after_pause(write, pause_ms);
     EXPECT_EQ(completion.outcome, Completion::Outcome::kReplied);
     const auto* const error = std::get_if<kv::ErrorReply>(&completion.reply.value);
     if (error == nullptr) return false;
-    const std::string prefix = "UNCERTAIN index=" + std::to_string(completion.index.value()) + " ";
+    const std::string prefix = code + " index=" + std::to_string(completion.index.value()) + " ";
     EXPECT_TRUE(error->text.starts_with(prefix)) << error->text;
     return true;
   }
@@ -199,6 +200,52 @@ TEST_P(LateWrites, OtherWritesGetTheirLateReplies) {
                              {"KV.ONCE", "c", "1", "SET", "lock", "v", "NX", "PX", "2000"}}) {
     EXPECT_FALSE(is_withheld(send(write), 1500)) << testing::PrintToString(write);
   }
+}
+
+TEST_P(LateWrites, RenewalIsWithheldAfterALongAbsenceAndItsTtl) {
+  const auto renew = [this](const char* ttl_ms) {
+    cluster.call(node, {"SET", "k", "v", "PX", "60000"});
+    return send(
+        {"EVAL", "redis.call('GET', 'k') return redis.call('PEXPIRE', 'k', ARGV[1])", "0", ttl_ms});
+  };
+  EXPECT_TRUE(is_withheld(renew("3000"), 3100));
+  EXPECT_FALSE(is_withheld(renew("3000"), 2900));
+  EXPECT_FALSE(is_withheld(renew("1000"), 1900)) << "a rate limiter must survive an election";
+  cluster.call(node, {"SET", "n", "1", "PX", "1000"});
+  EXPECT_FALSE(is_withheld(send({"INCR", "n"}), 3000)) << "the write keeps the TTL";
+}
+
+TEST_P(LateWrites, SessionWithholdsALockOnceItHasExpired) {
+  EXPECT_FALSE(is_withheld(send({"KV.ONCE", "c", "1", "SET", "a", "v", "PX", "3000"}), 2900));
+  EXPECT_TRUE(
+      is_withheld(send({"KV.ONCE", "c", "2", "SET", "b", "v", "PX", "3000"}), 3100, "APPLIED"));
+  cluster.call(node, {"SET", "k", "v"});
+  EXPECT_TRUE(is_withheld(send({"KV.ONCE", "c", "3", "PEXPIRE", "k", "1000"}), 2100, "APPLIED"));
+}
+
+TEST_P(LateWrites, ReplayedReplyIsWithheldOnceTheLockHasExpired) {
+  struct Case {
+    Words write;
+    std::int64_t limit_ms;
+  };
+  const char* const script = "redis.call('SET', 'b', 1) return redis.call('PEXPIRE', 'b', 1500)";
+  cluster.call(node, {"SET", "k", "v"});
+  for (auto [write, limit_ms] :
+       {Case{{"SET", "a", "v", "NX", "PX", "3000"}, 3000},
+        Case{{"SET", "short", "v", "PX", "50"}, 1000}, Case{{"EVAL", script, "0"}, 1500},
+        Case{{"PEXPIRE", "k", "1000"}, 2000}}) {
+    write.insert(write.begin(), {"KV.ONCE", write[1].substr(0, 5), "1"});
+    const Completion first = cluster.call(3, write);
+    ASSERT_FALSE(first.reply.is_error());
+    cluster.run_ms(limit_ms - 100);
+    EXPECT_EQ(cluster.call(node, write).reply, first.reply);
+    cluster.run_ms(200);
+    const std::string error = std::get<kv::ErrorReply>(cluster.call(node, write).reply.value).text;
+    EXPECT_TRUE(error.starts_with("APPLIED index=" + std::to_string(first.index.value()) + " "))
+        << error;
+  }
+  cluster.run_ms(200);
+  cluster.expect_equal_states();
 }
 
 TEST_P(LateWrites, LockThatOnlyWaitedInAQueueHasAFreshTtl) {

@@ -4,7 +4,7 @@
 #include <sstream>
 
 #include "kv/commands/command_table.hpp"
-#include "replica/reads/pipeline_window.hpp"
+#include "replica/ordering/pipeline_window.hpp"
 #include "replica/replica_cluster.hpp"
 
 namespace kvcluster::replica {

@@ -176,6 +176,11 @@ class ReplicaCluster {
       return client_waits.contains(client) ? client_waits[client] : ClientWait::kElection;
     };
     configure(options);
+    quotas[id] = {options.max_data_bytes, options.eviction};
+    options.quota_of = [this](NodeId member) {
+      const auto found = quotas.find(member.value());
+      return found == quotas.end() ? std::nullopt : std::optional(found->second);
+    };
     raft::Restored restored;
     restored.hard_state = node.hard_state;
     restored.entries = node.log;
@@ -245,6 +250,7 @@ class ReplicaCluster {
   bool writes_must_wait = false;  // on all nodes
   bool apply_must_wait = false;
   bool has_tracking_clients = false;
+  std::map<std::uint64_t, kv::QuotaSettings> quotas;   // what each node reports
   std::map<std::uint64_t, std::uint64_t> page_faults;  // by node, until it has noticed them
 
   // Makes every attempt by `id` to send a forwarded command fail.

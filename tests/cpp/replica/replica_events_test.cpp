@@ -255,7 +255,7 @@ TEST_F(RedirectingReplicaEvents, WriteThatOlderEntryReplacesFails) {
 TEST(RequestBatch, AbandonedRequestLeavesNoSpareCapacityInTheLog) {
   RequestBatch batch;
   batch.begin().append(4U << 20U, 'x');
-  batch.abandon();
+  batch.cancel();
   batch.begin().append("small");
   batch.commit(1, 1, RequestBatch::Mode::kWrite);
   EXPECT_LT(batch.take_buffer().capacity(), 1000U);

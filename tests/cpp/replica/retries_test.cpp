@@ -15,8 +15,7 @@ kv::Reply value_if(bool has_run) { return has_run ? bulk("a") : kv::Reply::nil()
 // Node 1 is the first leader. Each write appends a letter to one key.
 class Appends : public ReplicaCluster {
  public:
-  explicit Appends(FeatureLevel level = kSupportedLevels.newest)
-      : ReplicaCluster(3, true, 0, Options{}.max_reply_bytes, level) {
+  Appends() : ReplicaCluster(3) {
     make_leader(1);
     run_ms(1000);
     client_waits[kClient] = ClientWait::kOutage;
@@ -145,18 +144,14 @@ TEST(Retries, WritesLargerThanABatchKeepTheirOrder) {
   EXPECT_EQ(cluster.final_value(), bulk("ab"));
 }
 
-// The third level has no report that would hold back the second write, so the leader must keep the
-// first one.
 TEST(Retries, ColdWriteOfAnAbsentMemberIsNotOvertaken) {
-  for (const FeatureLevel level : {kThirdLevel, kSupportedLevels.newest}) {
-    Appends cluster(level);
-    cluster.forward_cold("a");
-    cluster.append(2, "b");
-    cluster.pause_follower();
-    cluster.run_ms(10);
-    cluster.table(1).complete_reads();
-    EXPECT_EQ(cluster.final_value(), bulk("ab"));
-  }
+  Appends cluster;
+  cluster.forward_cold("a");
+  cluster.append(2, "b");
+  cluster.pause_follower();
+  cluster.run_ms(10);
+  cluster.table(1).complete_reads();
+  EXPECT_EQ(cluster.final_value(), bulk("ab"));
 }
 
 // --- outcomes ---
@@ -193,11 +188,6 @@ TEST(Retries, LostFenceIsRepeatedOncePerHeartbeat) {
   });
   EXPECT_EQ(fences.size(), 3U);
   EXPECT_EQ(cluster.final_value(), bulk("a"));
-}
-
-TEST(Retries, FirstLevelForwardsNoConnection) {
-  Appends cluster(kFirstLevel);
-  EXPECT_EQ(cluster.intercept<Forward>([&] { cluster.append(2, "a"); }).size(), 1U);
 }
 
 // --- waits ---
@@ -336,14 +326,12 @@ TEST(Retries, HangUpDropsTheWritesBehindAnUnknownOutcome) {
 
 // The leader's heartbeats have waited in their socket too, so the write need not wait for a leader.
 TEST(Retries, InputOfAPauseIsDroppedEvenIfItCouldBeForwarded) {
-  for (const FeatureLevel level : {kThirdLevel, kSupportedLevels.newest}) {
-    Appends cluster(level);
-    cluster.pause_follower();
-    cluster.hang_up();
-    cluster.submit(2, {"APPEND", "k", "a"}, kClient);
-    cluster.deliver();
-    EXPECT_EQ(cluster.final_value(), kv::Reply::nil());
-  }
+  Appends cluster;
+  cluster.pause_follower();
+  cluster.hang_up();
+  cluster.submit(2, {"APPEND", "k", "a"}, kClient);
+  cluster.deliver();
+  EXPECT_EQ(cluster.final_value(), kv::Reply::nil());
 }
 
 TEST(Retries, WriteJustAfterAnOutageIsDroppedOnlyIfItMustWait) {

@@ -1,5 +1,5 @@
 // Each test runs with its client on the leader and on a follower.
-#include "replica/reads/sequencer.hpp"
+#include "replica/ordering/sequencer.hpp"
 
 #include <gtest/gtest.h>
 

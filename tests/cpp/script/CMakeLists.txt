@@ -1,5 +1,6 @@
 kv_test(script
   SOURCES
+    environment_test.cpp
     function_test.cpp
     language_test.cpp
     library_results_test.cpp

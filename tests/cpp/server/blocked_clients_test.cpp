@@ -105,7 +105,7 @@ class ClientWatchTest : public ClientsTest {
     });
   }
 
-  replica::ChangeRing ring{1U << 20U};
+  node::ChangeRing ring{1U << 20U};
 };
 
 TEST_F(ClientWatchTest, DeliversPastAndFutureChanges) {

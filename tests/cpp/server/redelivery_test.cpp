@@ -70,7 +70,7 @@ class PopLedgerTest : public ClientsTest {
   }
 
   kv::Machine machine;
-  replica::ChangeRing ring{4096};
+  node::ChangeRing ring{4096};
 };
 
 TEST_F(PopLedgerTest, ConfirmationPrecedesNextWriteInOneBatch) {

@@ -124,7 +124,7 @@ class IsolationTest : public FanOutTest {
     add_subscriber("PING");
   }
 
-  replica::ChangeRing ring{4096};
+  node::ChangeRing ring{4096};
 };
 
 TEST_F(IsolationTest, OnlyListenersAreClosedAfterFiveSecondsWithoutLeader) {

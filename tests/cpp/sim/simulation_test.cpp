@@ -58,7 +58,7 @@ TEST(Simulation, CheckedSeedsReachRarePaths) {
         Path::kTimeExceeded,       Path::kMemoryExceeded,   Path::kSizeExceeded,
         Path::kTransactionAborted, Path::kWriteTransaction, Path::kReadTransaction,
         Path::kDryRunCompared,     Path::kDryRunReplaced,   Path::kPopWoken,
-        Path::kMessageDelivered}) {
+        Path::kMessageDelivered,   Path::kSnapshotContinued}) {
     while (coverage.count(path) == 0 && seed < kLastSeed) {
       coverage.add(simulate(options_for(++seed)).coverage);
     }

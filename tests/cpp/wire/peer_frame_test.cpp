@@ -2,8 +2,6 @@
 
 #include <gtest/gtest.h>
 
-#include <fstream>
-#include <iterator>
 #include <memory>
 #include <string>
 #include <utility>
@@ -66,30 +64,6 @@ TEST(PeerFrame, RoundTripAllMessageTypes) {
       ASSERT_TRUE(decoded->front() == message) << "kind " << kind << ", seed " << seed;
     }
   }
-}
-
-// The golden file holds at least one frame of each kind from feature level 1. Nodes at that level
-// remain in the cluster during a rolling upgrade.
-TEST(PeerFrame, CompatibleWithFeatureLevel1) {
-  std::ifstream file(KV_TEST_DATA_DIR "/../data/level-1-frames.bin", std::ios::binary);
-  const Bytes frames((std::istreambuf_iterator<char>(file)), std::istreambuf_iterator<char>());
-  std::size_t count = 0;
-  for (BytesView rest = frames; !rest.empty(); ++count) {
-    const auto header = decode_frame_header(rest.substr(0, kFrameHeaderBytes));
-    ASSERT_TRUE(header) << "frame " << count;
-    const BytesView frame = rest.substr(0, kFrameHeaderBytes + header->length);
-    const auto messages = decode(frame);
-    ASSERT_TRUE(messages) << "frame " << count << ": " << messages.error().context;
-    EXPECT_EQ(build_frame(*messages), frame) << "frame " << count;
-    rest.remove_prefix(frame.size());
-  }
-  EXPECT_EQ(count, 46U);
-}
-
-TEST(PeerFrame, ContactMessagesHaveAFixedEncoding) {
-  const Bytes frame = build_frame({replica::ContactReport{Term(1), 2, Duration(3), 4, 5, true},
-                                   replica::ContactAck{Term(6), 7, 8}});
-  EXPECT_EQ(frame, wrap_in_frame(Bytes{37, 1, 2, 3, 4, 5, 1, 38, 6, 7, 8}));
 }
 
 TEST(PeerFrame, RejectsContactReportWithTimeOutOfRange) {

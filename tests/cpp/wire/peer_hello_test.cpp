@@ -2,8 +2,6 @@
 
 #include <gtest/gtest.h>
 
-#include <fstream>
-#include <iterator>
 #include <string>
 #include <variant>
 
@@ -35,17 +33,6 @@ Bytes with_valid_crc(Bytes handshake) {
   const std::uint32_t crc = crc32c(handshake);
   handshake.append(reinterpret_cast<const char*>(&crc), sizeof(crc));
   return handshake;
-}
-
-// Nodes at feature level 1 remain in the cluster during a rolling upgrade.
-TEST(PeerHello, CompatibleWithFeatureLevel1) {
-  std::ifstream file(KV_TEST_DATA_DIR "/../data/level-1-hello.bin", std::ios::binary);
-  const Bytes golden((std::istreambuf_iterator<char>(file)), std::istreambuf_iterator<char>());
-  const auto handshake = decode_greeting(golden);
-  ASSERT_TRUE(handshake.has_value() && handshake->has_value());
-  const auto& hello = std::get<replica::Hello>((*handshake)->content);
-  EXPECT_EQ(hello.levels, (FeatureLevels{1, 1}));
-  EXPECT_EQ(encoded(hello), golden);
 }
 
 TEST(PeerHello, ClassifiesMagicAsPeer) {

@@ -11,7 +11,7 @@
 
 namespace kvcluster::wire {
 
-inline constexpr std::uint64_t kMessageKinds = 27;
+inline constexpr std::uint64_t kMessageKinds = 26;
 
 class RandomPeerMessage {
  public:
@@ -72,8 +72,6 @@ class RandomPeerMessage {
                                        Index(number()),
                                        {Index(number()), {Index(number()), Index(number())}},
                                        number() >> 12U};
-      case 18:
-        return replica::UntimedReadIndexReply{{number(), Index(number()), {Index(number()), {}}}};
       case 20:
         return replica::UsageReport{slice()};
       case 21:
@@ -88,7 +86,7 @@ class RandomPeerMessage {
             number() >> 12U, number() >> 12U, random_.chance(1, 2)};
       case 24:
         return replica::ContactAck{Term(number()), number(), number() >> 12U};
-      case 25:
+      case 18:
         return replica::AwaitedForward{{{number(), slice(), Term(number())}, number()}};
       default:
         return replica::GenesisOffer{genesis(), entry_id(), configuration()};

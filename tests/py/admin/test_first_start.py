@@ -14,7 +14,7 @@ from unittest.mock import patch
 import pytest
 
 from kvcluster import Client, Node, admin
-from kvcluster.admin.migration import first_start
+from kvcluster.admin.migration import first_start, handover
 from kvcluster.admin.migration.first_start import load_redis_files
 from kvcluster.admin.migration.redis_files import LINK_NAME, RedisFiles
 from kvcluster.admin.migration.start_plan import LoadFailed, StartOptions
@@ -138,6 +138,22 @@ def test_a_loaded_dump_is_kept_even_if_the_new_one_equals_it(tmp_path: Path) -> 
     assert (tmp_path / "imported-2/dump.rdb").read_bytes() == link.read_bytes()
 
 
+def test_a_dump_that_redis_saves_during_the_handover_stops_the_start(tmp_path: Path) -> None:
+    write_dump(tmp_path)
+    describe = handover.dump_line
+
+    def save_and_describe(new_dump: Path) -> bytes:
+        (tmp_path / "dump.rdb").write_bytes(EMPTY_RDB)
+        return describe(new_dump)
+
+    with (
+        patch.object(handover, "dump_line", save_and_describe),
+        pytest.raises(LoadFailed, match="is not the dump that this node wrote last"),
+    ):
+        load(tmp_path)
+    assert (tmp_path / "dump.rdb").read_bytes() == EMPTY_RDB
+
+
 def test_a_stale_dump_is_not_preferred(tmp_path: Path) -> None:
     write_both(tmp_path, dump_age=100)
     with pytest.raises(LoadFailed, match="50 s newer"):
@@ -221,8 +237,21 @@ def test_a_bad_dump_stops_the_start(tmp_path: Path, data: bytes, message: str) -
 
 def test_data_above_maxmemory_is_loaded_with_a_warning(tmp_path: Path) -> None:
     write_dump(tmp_path)
-    assert "exceeds maxmemory" in load(tmp_path, maxmemory=1)
+    assert "exceeds maxmemory" in load(tmp_path, maxmemory=1, quota=1)
     assert loaded_source(tmp_path) == b"dump"
+
+
+@pytest.mark.parametrize("used", [b"\xc2\0\0\0\x40", b"\x0b64000000000"])
+def test_dump_beside_an_append_only_file_shows_that_the_cache_was_full(
+    tmp_path: Path, used: bytes
+) -> None:
+    cache = {"maxmemory": 2**30, "quota": 1, "policy": "allkeys-lru", "appendonly": True}
+    write_aof(tmp_path)
+    with pytest.raises(LoadFailed, match="would evict"):
+        load(tmp_path, **cache)
+    write_dump(tmp_path, DUMP[:9] + b"\xfa\x08used-mem" + used + DUMP[9:])
+    load(tmp_path, **cache)
+    assert loaded_source(tmp_path) == b"aof"
 
 
 @pytest.mark.parametrize(

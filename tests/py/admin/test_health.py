@@ -3,6 +3,7 @@
 import json
 import re
 import shutil
+import socket
 import subprocess
 import time
 from collections.abc import Iterator
@@ -14,7 +15,7 @@ import pytest
 import redis
 from playwright.sync_api import Browser, expect
 
-from kvcluster import admin
+from kvcluster import StorageError, admin
 from kvcluster.certificates import Authority
 from kvcluster.testing import LocalCluster
 from tests.py.support.clusters import PatientCluster, StartCluster
@@ -199,6 +200,7 @@ def test_every_warning_has_a_test_and_is_documented(
     names = set(re.findall(r'kvcluster_warning{name="(\w+)"}', fetch(cluster, "metrics")))
     others = {"certificate_expiring", "extra_passwords", "passwords_differ", "upgrade_unfinished"}
     others |= {"first_password", "no_peer_secret", "peer_not_member", "slow_requests"}
+    others |= {"cannot_commit", "checksums_differ", "disk_stalled", "disks_full"}
     assert names == {*CAUSES, *others}
     runbook = (repository / "docs/runbooks/monitoring.md").read_text()
     assert set(re.findall(r"^\| `(\w+_\w+)` \|", runbook, re.MULTILINE)) == names
@@ -257,6 +259,67 @@ def test_hung_member_is_a_warning_on_every_node(cluster: LocalCluster) -> None:
         )
     finally:
         cluster.resume(hung)
+
+
+def severities(cluster: LocalCluster, node: int) -> dict[str, str]:
+    warnings = json.loads(fetch(cluster, "status", node))["warnings"]
+    return {name: warning["severity"] for name, warning in warnings.items()}
+
+
+def test_hung_disks_of_the_followers_are_critical_on_every_node(
+    start_cluster: StartCluster,
+) -> None:
+    cluster = start_cluster(options={"http-port": 0})
+    leader, followers = cluster.wait_for_leader(), cluster.followers()
+    # Slow syncs leave the event loop, so the followers keep answering heartbeats.
+    for follower in followers:
+        cluster.slow_disk(follower, 30)
+    with cluster.client() as client:
+        for number in range(5):
+            client.put("key", str(number))
+    cluster.wait_for_convergence()
+    for follower in followers:
+        cluster.hang_disk(follower)
+    with socket.create_connection(("127.0.0.1", cluster.port(leader))) as writer:
+        writer.sendall(b"SET key value\r\n")
+        critical = {"cannot_commit": "critical"}
+        cluster.wait_for(
+            lambda: (
+                severities(cluster, leader) == critical
+                and all(
+                    severities(cluster, f) == critical | {"disk_stalled": "warning"}
+                    for f in followers
+                )
+            ),
+            what="the warnings",
+        )
+        assert "Critical: some requests fail" in status(cluster).stdout
+        cluster.heal_disk(followers[0])
+        cluster.wait_for(
+            lambda: severities(cluster, followers[1]) == {"disk_stalled": "warning"},
+            what="a warning about one disk",
+        )
+    cluster.heal_disk(followers[1])
+    wait_for_warnings(cluster)
+
+
+def test_full_disks_are_critical_only_once_writes_fail(start_cluster: StartCluster) -> None:
+    cluster = start_cluster(options={"http-port": 0})
+    first, second = cluster.followers()
+    cluster.fill_disk(first, free_bytes=32 << 20)
+    cluster.wait_for(lambda: "is too full" in fetch(cluster, "status", first), what="the warning")
+    with cluster.client() as client:
+        client.put("key", "value")
+        assert severities(cluster, first) == {"disk_nearly_full": "warning"}
+        cluster.fill_disk(second, free_bytes=32 << 20)
+        cluster.wait_for(
+            lambda: all(
+                severities(cluster, n).get("disks_full") == "critical" for n in cluster.ids
+            ),
+            what="the critical warning",
+        )
+        with pytest.raises(StorageError, match="disk full"):
+            client.put("other", "value")
 
 
 def test_isolated_member_does_not_report_the_majority_as_down(start_cluster: StartCluster) -> None:
@@ -363,8 +426,6 @@ def test_upgrade_is_a_warning_until_it_is_finished(start_cluster: StartCluster) 
             cluster.restart(node, options={"newest-feature-level": 2})
         assert status(cluster, "--wait", "20s").returncode == 0
         wait_for_warnings(cluster, "upgrade_unfinished")
-    # Version 0.3.0 cannot read a heartbeat that has a report.
-    assert not any("warnings" in each for each in json.loads(fetch(cluster, "status"))["members"])
     with cluster.client() as client:
         admin.finish_upgrade(client)
     wait_for_warnings(cluster)

@@ -123,6 +123,24 @@ def test_rolling_upgrade_cannot_skip_a_release() -> None:
 
 
 @pytest.mark.parametrize("level", range(1, NEWEST))
+def test_stopped_cluster_of_any_level_serves_before_the_raise(level: int) -> None:
+    with PatientCluster(faults=False, options={LEVEL: level}) as cluster:
+        cluster.wait_for_convergence()
+        cluster.kill_all()
+        for node in cluster.ids:
+            cluster.restart(node, **NEW)
+        cluster.wait_for_convergence()
+        with cluster.node_client(cluster.followers()[0]) as follower:
+            assert follower.incr("count") == 1
+            assert follower.get("count") == b"1"
+        with cluster.client(timeout=20.0) as client:
+            assert admin.upgrade_status(client).level == level
+            cluster.wait_for(lambda: not admin.upgrade_status(client).missing, what="all members")
+            assert f"will be {NEWEST}" in admin.finish_upgrade(client)
+        cluster.assert_hashes_equal()
+
+
+@pytest.mark.parametrize("level", range(1, NEWEST))
 def test_offline_tools_replay_a_log_with_both_levels(tmp_path: Path, level: int) -> None:
     with (
         PatientCluster(nodes=1, faults=False, options={LEVEL: level}) as cluster,

@@ -3,6 +3,7 @@
 import json
 import re
 import shlex
+import shutil
 import subprocess
 import sys
 import tempfile
@@ -60,29 +61,75 @@ def test_ready_line_appears_once_when_the_data_is_served(machine: Machine) -> No
     assert machine.log().splitlines().count(READY) == 1
 
 
-def test_late_dump_of_redis_is_a_warning_and_can_be_merged(machine: Machine) -> None:
-    old, _ = start_beside_redis(machine, "")
+def await_stop(machine: Machine, node: subprocess.Popen[bytes], file: str) -> None:
+    assert node.wait(HANG_SECONDS) == 3
+    assert re.search(f"has written to \\S+{file}\\. .*Recreate", machine.log().splitlines()[-1])
+
+
+def assert_start_is_refused(machine: Machine, options: str) -> None:
+    assert machine.spawn([*COMMAND, *shlex.split(options)]).wait(HANG_SECONDS) != 0
+    assert machine.log().count("listening on") == 1
+
+
+def test_late_dump_of_redis_stops_the_node_and_can_be_merged(machine: Machine) -> None:
+    old, node = start_beside_redis(machine, "")
     stop(old)
-    await_warning(machine, "/dump.rdb")
-    assert machine.cli("save") == "OK"  # The node moves that dump aside.
-    assert "redis_files_changed" in machine.cli("kv.status")
-    machine.kvcluster("import dump.rdb.old-1 --merge --nodes 127.0.0.1:6379")
+    assert machine.cli("save") != "OK"  # That would move Redis's dump aside.
+    await_stop(machine, node, "/dump.rdb")
+    assert_start_is_refused(machine, "")
+    (machine.directory / "dump.rdb").rename(machine.directory / "redis.rdb")
+    machine.start("")
+    machine.await_reply("get early", "1")
+    machine.kvcluster("import redis.rdb --merge --nodes 127.0.0.1:6379")
     assert machine.cli("get late") == "1"
 
 
-def test_late_append_of_redis_is_a_warning_until_its_files_are_gone(machine: Machine) -> None:
+@pytest.mark.parametrize("keeps_redis_data", [True, False])
+def test_late_append_of_redis_stops_the_node_until_its_files_are_gone(
+    machine: Machine, keeps_redis_data: bool
+) -> None:
     options = "--appendonly yes --save ''"
     old, node = start_beside_redis(machine, options)
-    await_warning(machine, "/imported/appendonlydir/appendonly.aof.1.incr.aof")
+    await_stop(machine, node, "/imported/appendonlydir/appendonly.aof.1.incr.aof")
     stop(old)
-    stop(node)
-    node = machine.start(options)
-    await_warning(machine, "incr.aof")
-    stop(node)
-    machine.kvcluster("restore imported/appendonlydir --replace --data-dir kvcluster")
+    assert_start_is_refused(machine, options)
+    if keeps_redis_data:
+        machine.kvcluster("restore imported/appendonlydir --replace --data-dir kvcluster")
+    else:
+        (machine.directory / "imported").rename(machine.directory / "redis")
     machine.start(options)
-    machine.await_reply("get late", "1")
+    machine.await_reply("exists early late", "2" if keeps_redis_data else "1")
     assert "redis_files_changed" not in machine.cli("kv.status")
+
+
+def test_append_after_a_load_of_version_0_7_stays_a_warning(machine: Machine) -> None:
+    options = "--appendonly yes --save ''"
+    old, node = start_beside_redis(machine, options)
+    await_stop(machine, node, "/imported/appendonlydir/appendonly.aof.1.incr.aof")
+    stop(old)
+    (machine.directory / "kvcluster/loaded-at").unlink()
+    machine.start(options)
+    machine.await_reply("get early", "1")
+    await_warning(machine, "/imported/appendonlydir/appendonly.aof.1.incr.aof")
+
+
+def test_copy_of_an_older_dump_is_a_warning(machine: Machine) -> None:
+    assert on_redis(machine, "", "set key value") == "OK"
+    machine.start("")
+    machine.await_reply("set key newer", "OK")
+    shutil.copy(machine.directory / "imported/dump.rdb", machine.directory)
+    await_warning(machine, "/dump.rdb")
+    assert machine.cli("save") == "OK"  # The node moves that dump aside.
+    assert machine.cli("get key") == "newer"
+
+
+def test_dump_of_redis_in_a_later_run_is_a_warning(machine: Machine) -> None:
+    old, node = start_beside_redis(machine, "")
+    stop(node)
+    machine.start("")
+    stop(old)
+    await_warning(machine, "/dump.rdb")
+    assert machine.cli("get early") == "1"
 
 
 def test_late_rewrite_of_redis_is_a_warning(machine: Machine) -> None:
@@ -109,6 +156,7 @@ def test_http_responses_name_no_user_key_or_client(machine: Machine) -> None:
         "acl setuser default >private-extra",
     )
     machine.await_log("private-user")
+    machine.await_reply("--pass secret acl setuser private-user on", "OK")
     machine.cli("--user private-user --pass private-password", stdin="\n".join(commands))
     paths = "/status", "/", "/metrics", "/readyz", "/healthz"
     pages = [machine.run(sys.executable, "-c", FETCH, path) for path in paths]

@@ -1,5 +1,6 @@
 """A password stops working when --requirepass changes, even if a rotation has stored it."""
 
+import shlex
 import subprocess
 from collections.abc import Iterator
 from contextlib import ExitStack
@@ -140,7 +141,19 @@ def test_first_password_names_what_strangers_may_have_left(machine: Machine) -> 
     named = 'Users from before: "spy". Stored settings from before: "max-data-bytes".'
     wait_until(lambda: named in (machine.directory / "log").read_text(), "the warning")
     assert named.replace('"spy"', "1") in machine.cli("-a secret kv.status")
+    assert machine.cli("auth spy any").startswith("WRONGPASS")
+    machine.await_log('turned off the users "spy"')
+    assert machine.cli("-a secret acl setuser spy on") == "OK"
     stop(node)
     machine.start("--requirepass secret")
     machine.await_reply("-a secret set k v", "OK")
     assert "first_password" not in machine.cli("-a secret kv.status")
+    assert machine.cli("auth spy any") == "OK"
+
+
+@pytest.mark.parametrize("password", [" #a b ", "\ufeffa"], ids=ascii)
+def test_value_of_requirepass_is_not_checked(machine: Machine, password: str) -> None:
+    machine.start(shlex.join(["--requirepass", password]))
+    assert machine.cli(shlex.join(["-a", password, "set", "k", "v"])) == "OK"
+    assert "NOAUTH" in machine.cli("get k")
+    assert machine.run("env", "KVCLUSTER_IN_IMAGE=1", *COMMAND[:-1], "get", "k") == "v"

@@ -119,6 +119,23 @@ def test_stop_follows_the_settings(
     assert on_redis(machine, options, "get n") == expected
 
 
+@pytest.mark.parametrize("options", ["", AOF, f"{AOF} --save ''"])
+def test_one_setting_turns_all_automatic_dumps_off(machine: Machine, options: str) -> None:
+    on_redis(machine, options, "incr n")
+    for expected in ("2", "3"):
+        assert on_node(machine, options, "incr n", KVSTORE_DUMP_INTERVAL_MS="never") == expected
+        assert not (machine.directory / "dump.rdb").exists()
+    assert on_node(machine, options, "config get save", KVSTORE_DUMP_INTERVAL_MS="never") == "save"
+    on_node(machine, options, "save", KVSTORE_DUMP_INTERVAL_MS="never")
+    assert (machine.directory / "dump.rdb").exists()
+
+
+def test_settings_that_keep_nothing_in_redis_keep_the_data(machine: Machine) -> None:
+    for expected in ("1", "2"):
+        assert on_node(machine, "--save '' --appendonly no", "incr n") == expected
+    assert "KVSTORE_DUMP_INTERVAL_MS=never" in machine.log()
+
+
 def test_run_without_appendonly_leaves_no_stale_link(machine: Machine) -> None:
     on_node(machine, AOF, "incr n")
     on_node(machine, "", "incr n")

@@ -27,19 +27,19 @@ def machine() -> Iterator[Machine]:
 
 
 def test_defaults_are_those_of_the_redis_image(machine: Machine) -> None:
-    node = machine.start(REDIS_PASSWORD="unused", KVCLUSTER_IN_IMAGE="1")
+    node = machine.start(REDIS_ARGS="--save 60 1", KVCLUSTER_IN_IMAGE="1")
     assert Path(f"/proc/{node.pid}/comm").read_text() == "kvstore\n"
     assert machine.cli(f"-h {REMOTE} set k v") == "OK"
     assert f"addr={REMOTE}:" in machine.cli(f"-h {REMOTE} client info")
     assert machine.ports() == {"0.0.0.0:6379", "[::]:6379"}
     assert (machine.directory / "kvcluster/identity").exists()
     machine.await_log("no password is set, so every client that reaches this port")
-    assert re.search("ignoring REDIS_PASSWORD.*NO PASSWORD IS SET", machine.log())
+    assert "ignoring REDIS_ARGS" in machine.log()
     assert "refuses membership changes" in machine.cli("kv.member move 1 elsewhere:1")
 
 
 def test_default_outside_the_image_is_protected_mode(machine: Machine) -> None:
-    node = machine.start()
+    node = machine.start(KVCLUSTER_IN_IMAGE="0")
     assert machine.cli("ping") == "PONG"
     assert machine.cli(f"-h {REMOTE} ping").startswith("DENIED")
     stop(node)

@@ -1,13 +1,14 @@
 """A cache that `kvcluster redis-server` starts on a small file system."""
 
 import re
+import shlex
 from collections.abc import Iterator
 from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
 
-from tests.py.support.machine import COMMAND, Machine, stop
+from tests.py.support.machine import COMMAND, Machine, on_node, on_redis, stop
 from tests.py.support.processes import HANG_SECONDS
 
 CACHE = "--dir volume --maxmemory 128mb --maxmemory-policy allkeys-lru"
@@ -101,3 +102,92 @@ def test_volume_that_other_files_fill_stops_the_start(machine: Machine) -> None:
     assert machine.spawn([*COMMAND, *CACHE.split()]).wait(HANG_SECONDS) == 2
     assert re.search("too small for a cache.* has 100 MiB", machine.log())
     assert machine.run("ls", "volume") == "other"
+
+
+# 2,000 sets take 2 MiB in Redis, and 5 MiB in a node.
+FILL = (
+    "eval \"for i = 1, 2000 do for j = 1, 200 do redis.call('sadd', i, j) end end "
+    "return redis.call('dbsize')\" 0"
+)
+SMALL_CACHE = "--dir volume --maxmemory 4mb --maxmemory-policy allkeys-lru"
+
+
+def refuse(machine: Machine, arguments: str, **variables: str) -> tuple[str, str]:
+    """Returns the maxmemory and the size of the volume that the error names."""
+    assert machine.spawn([*COMMAND, *shlex.split(arguments)], **variables).wait(HANG_SECONDS) == 3
+    return re.findall(r"`(--maxmemory \d+mb)`, and a volume of (\d+) MiB", machine.log())[-1]
+
+
+@pytest.mark.parametrize(
+    ("size", "arguments"),
+    [
+        ("512m", SMALL_CACHE),
+        ("190m", CACHE),
+        pytest.param("512m", f"{SMALL_CACHE} --save '' --appendonly yes", marks=pytest.mark.full),
+    ],
+)
+def test_swap_that_would_evict_stops_with_working_advice(
+    machine: Machine, size: str, arguments: str
+) -> None:
+    mount(machine, size)
+    assert on_redis(machine, arguments, FILL) == "2000"
+    files = machine.run("find", "volume", "-type", "f", "-ls").splitlines()
+    maxmemory, volume = refuse(machine, arguments)
+    after = machine.run("find", "volume", "-type", "f", "!", "-name", "*.space", "-ls")
+    assert sorted(after.split()) == sorted(" ".join(files).split())
+    assert machine.run("mount", "-o", f"remount,size={volume}m", "volume") == ""
+    machine.start(f"{arguments} {maxmemory}")
+    assert machine.cli("", "set k v\nsave\ndbsize").split() == ["OK", "OK", "2001"]
+    assert info(machine, "data_bytes") < 0.9 * info(machine, "maxmemory")
+
+
+def test_quota_in_a_variable_stops_the_swap_too(machine: Machine) -> None:
+    on_redis(machine, "", FILL)
+    refuse(machine, "", KVSTORE_MAX_DATA_BYTES="4MiB", KVSTORE_MAXMEMORY_POLICY="allkeys-lfu")
+
+
+def test_restored_dump_is_checked_at_the_next_start(machine: Machine) -> None:
+    cache = SMALL_CACHE.removeprefix("--dir volume")
+    on_redis(machine, "--dbfilename saved", FILL)
+    assert "2000 keys" in machine.kvcluster("restore saved --replace --data-dir kvcluster")
+    refuse(machine, cache)
+    assert on_node(machine, f"{cache} --maxmemory-policy noeviction", "dbsize") == "2000"
+    machine.start(cache)
+    machine.wait_for(lambda: info(machine, "evicted_keys"), "the accepted eviction")
+
+
+def test_restore_refuses_a_stored_quota_that_would_evict(machine: Machine) -> None:
+    on_redis(machine, "--dbfilename saved", FILL)
+    on_node(machine, "", "config set maxmemory 4mb")
+    assert "`CONFIG SET maxmemory" in machine.kvcluster("restore saved --replace")
+    assert on_node(machine, "", "dbsize") == "0"
+
+
+def test_cache_that_was_full_starts_and_evicts(machine: Machine) -> None:
+    on_redis(machine, "", FILL)
+    machine.start("--maxmemory 1mb --maxmemory-policy allkeys-lru")
+    machine.wait_for(lambda: info(machine, "evicted_keys"), "an eviction")
+
+
+def test_cache_evicts_again_once_a_failed_import_is_given_up(machine: Machine) -> None:
+    on_redis(machine, "--dbfilename saved", FILL)
+    machine.start("--maxmemory-policy allkeys-lru")
+    machine.kvcluster("import saved --port 6379")
+    quota = info(machine, "data_bytes") // 2
+    assert machine.cli("", f"flushall\nconfig set maxmemory {quota}").split() == ["OK"] * 2
+    assert "incomplete" in machine.kvcluster("import saved --port 6379")
+    assert "Import ended" in machine.kvcluster("import --finish --port 6379")
+    assert machine.cli(f"setrange large {quota // 4} x").isdigit()
+
+
+def test_import_does_not_end_in_an_eviction(machine: Machine) -> None:
+    on_redis(machine, "--dbfilename saved", FILL)
+    machine.start("--maxmemory-policy allkeys-lru")
+    command = "import saved --port 6379 --replace"
+    assert "Imported 2000 keys" in machine.kvcluster(command)
+    quota = info(machine, "data_bytes") * 102 // 100
+    assert machine.cli("", f"flushall\nconfig set maxmemory {quota}").split() == ["OK"] * 2
+    (advice,) = re.findall("`(CONFIG SET .*)`", machine.kvcluster(command))
+    assert machine.cli("dbsize") == "2000"
+    assert machine.cli(advice) == "OK"
+    assert "Imported 2000 keys" in machine.kvcluster(command)

@@ -4,8 +4,10 @@ import re
 from typing import Any
 
 import pytest
+from redis.connection import DefaultParser
 
 from kvcluster import KvError
+from kvcluster.client.attempts import connect_failure
 from kvcluster.client.directory import StickyNodeDirectory
 from kvcluster.client.error_reply import KIND_BY_CODE, ErrorReply
 from kvcluster.client.retry import Attempt, Outcome, Pause, Policy, Run, Steps
@@ -83,6 +85,9 @@ class ScenarioRunner:
             reply = event.removeprefix("replies ")
             is_error = reply.startswith("-")
             self.outcome = Outcome([ErrorReply(reply[1:]) if is_error else reply])
+            return
+        if event.startswith("answers the handshake with -"):
+            self.outcome = connect_failure(DefaultParser.parse_error(event.partition("-")[2]))
             return
         if event == "times out":
             self.now += self.attempt.timeout

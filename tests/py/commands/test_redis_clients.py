@@ -20,7 +20,6 @@ from redis.cluster import ClusterNode, RedisCluster
 from redis.retry import Retry
 
 from kvcluster import LocalCluster
-from kvcluster.native.binaries import find_binary
 from tests.harness.processes import in_background, killed_on_exit
 from tests.harness.resp import Connection
 from tests.py.support.clusters import StartCluster
@@ -295,21 +294,14 @@ def test_redis_cluster_follows_failover(start_cluster: StartCluster) -> None:
         connection.close()
 
 
-def test_deprecated_redirect_mode_serves_both_kinds_of_client(start_cluster: StartCluster) -> None:
-    cluster = start_cluster(follower_mode="redirect", faults=False)
+def test_cluster_enabled_serves_both_kinds_of_client(start_cluster: StartCluster) -> None:
+    cluster = start_cluster(options={"cluster-enabled": True}, faults=False)
     leader = cluster.wait_for_leader()
     port = cluster.port(next(node for node in cluster.ids if node != leader))
     with redis.Redis(port=port) as plain:
         assert plain.mset({"a": 1, "b": 2})  # The keys have different slots.
         with RedisCluster("127.0.0.1", port) as client:
             assert client.get("a") == b"1"
-
-
-def test_deprecated_redirect_mode_warns(tmp_path: Path) -> None:
-    options = "--check", "--data-dir", str(tmp_path), "--follower-mode"
-    kvstore = str(find_binary("kvstore"))
-    assert "Use --cluster-enabled" in run_tool(kvstore, *options, "redirect").stderr
-    assert "deprecated" not in run_tool(kvstore, *options, "proxy").stderr
 
 
 def test_reject_mode_reports_leader_address(start_cluster: StartCluster) -> None:

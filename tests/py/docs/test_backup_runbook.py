@@ -165,7 +165,7 @@ def test_compose_service_repeats_backups_and_deletes_old_ones(
         old = Path(backup_location(tmp_path, datetime(2020, 1, 1, tzinfo=UTC), cluster_id(client)))
     old.touch()
     env = os.environ | {
-        "BACKUP_EVERY": "1s",
+        "BACKUP_EVERY": "0.02min",
         "BACKUP_KEEP": "14d",
         "KVCLUSTER_NODES": shared_cluster.address(1),
         "PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}",

@@ -18,13 +18,15 @@ from tests.py.support.processes import kvcluster
 PAGE = Guide("docs/reference/security.md")
 ONE_NODE, CLUSTER = "Erase it from one node", "Erase it from a cluster"
 MARKER = "Zq7SecretX4"
-# The list is long enough to be freed lazily.
+# Some of these names are positions for SCAN. The list is long enough to be freed lazily.
+NAMES = [f"{MARKER}:{number}" for number in range(200)]
 WRITES = [
     f"SET {MARKER} {MARKER}",
     f"SET overwritten {MARKER}",
     f"HSET hash {MARKER} {MARKER} other field",
     "RPUSH list" + f" {MARKER}" * 3000,
 ]
+SET_NAMES = "MSET " + " ".join(f"{name} value" for name in NAMES)
 DELETES = [f"DEL {MARKER} list", "SET overwritten new", f"HDEL hash {MARKER}"]
 
 
@@ -56,6 +58,7 @@ def test_erase_from_one_node(tmp_path: Path, sandbox: Sandbox) -> None:
         node = machine.start(options)
         machine.cli("", "\n".join([*WRITES, "SAVE", "FLUSHALL", "SET live value EX 9000"]))
         machine.cli("", "ACL SETUSER alice on\nCONFIG SET maxmemory 100mb")
+        machine.cli("", f"{SET_NAMES}\nDEL {' '.join(NAMES)}")
         stop(node)
         node = machine.start(options)
         assert {"changes", "data.mdb"} <= files_with_marker(data)
@@ -109,6 +112,7 @@ def test_erase_from_a_cluster(start_cluster: StartCluster) -> None:
     for node in old_members:
         send(cluster, node, "SAVE")
     send(cluster, 1, *DELETES)
+    send(cluster, 1, "SELECT 1", SET_NAMES, "FLUSHDB")
     with cluster.node_client(1) as client:
         cluster.wait_for(
             lambda: client.info("memory")["lazyfree_pending_objects"] == 0, what="the lazy deletion"

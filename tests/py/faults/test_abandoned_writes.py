@@ -4,7 +4,7 @@ from contextlib import ExitStack
 
 import pytest
 
-from kvcluster import LocalCluster, admin
+from kvcluster import LocalCluster
 from tests.harness.resp import Connection
 from tests.py.support.clusters import StartCluster
 from tests.py.support.outages import (
@@ -111,17 +111,9 @@ def test_client_can_send_and_hang_up_again_after_an_absence(start_cluster: Start
     cluster.wait_for(is_applied, what="the write")
 
 
-def test_absence_closes_connections_once_an_upgrade_is_finished(
-    start_cluster: StartCluster,
-) -> None:
-    level = "newest-feature-level"
-    cluster = start_cluster(election_timeout_ms=SHORT_ELECTION_MS, options={**ENDLESS, level: 3})
-    for node in cluster.ids:
-        cluster.restart(node, options={level: 4})
-        cluster.wait_for_convergence()
-    with cluster.client() as client:
-        cluster.wait_for(lambda: not admin.upgrade_status(client).missing, what="all members")
-        admin.finish_upgrade(client)
+def test_absence_closes_connections_at_every_feature_level(start_cluster: StartCluster) -> None:
+    options = {**ENDLESS, "newest-feature-level": 1}
+    cluster = start_cluster(election_timeout_ms=SHORT_ELECTION_MS, options=options)
     cluster.wait_for_convergence()
     node = cluster.followers()[0]
     with accepted(cluster, node) as unseen:

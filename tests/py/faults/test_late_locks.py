@@ -1,10 +1,13 @@
 """A lock is not granted after it has expired. See docs/guides/locks.md."""
 
+import time
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from typing import Any
 
 import pytest
 
+from kvcluster import ReplyLost
 from tests.harness.resp import Connection
 from tests.py.support.clusters import StartCluster
 from tests.py.support.outages import ENDLESS, cut_all_links, outlast_an_election, start_steady
@@ -18,12 +21,12 @@ LOCKS: list[list[list[Any]]] = [
     [["SET", "a", "holder", "NX", "PX", TTL_MS]],
     [["EVAL", LOCK_SCRIPT, 1, "b", TTL_MS]],
     [["MULTI"], ["INCR", "runs"], ["SET", "c", "holder", "PX", TTL_MS], ["EXEC"]],
+    [["KV.ONCE", "session", 1, "SET", "in-session", "v", "PX", TTL_MS]],
 ]
 OTHER_WRITES: list[list[list[Any]]] = [
     [["SET", "without-ttl", "v"]],
     [["SET", "long-ttl", "v", "EX", 3600]],
     [["SET", "existing", "v", "PX", TTL_MS]],
-    [["KV.ONCE", "session", 1, "SET", "in-session", "v", "PX", TTL_MS]],
 ]
 
 
@@ -54,10 +57,33 @@ def test_late_reply_grants_no_lock(start_cluster: StartCluster, node: int) -> No
             [client.receive() for _ in commands][-1]
             for client, commands in zip(clients, writes, strict=True)
         ]
-        assert [str(each).split()[0] for each in replies[: len(LOCKS)]] == ["UNCERTAIN"] * 3
+        codes = [str(each).split()[0] for each in replies[: len(LOCKS)]]
+        assert codes == ["UNCERTAIN"] * 3 + ["APPLIED"]
         assert replies[len(LOCKS) :] == [b"OK"] * len(OTHER_WRITES)
         # The connections are still open, so a library has no reason to resend the writes.
         assert [client.call(["GET", "runs"]) for client in clients] == [b"1"] * len(clients)
+
+
+def outlast_the_ttl(cluster, acquire):
+    """Calls `acquire`, and keeps its first write from committing until the TTL has passed."""
+    logged = cluster.status(1).last_index
+    with ThreadPoolExecutor(1) as pool:
+        for target in (2, 3):
+            cluster.cut(1, target)
+        result = pool.submit(acquire)
+        cluster.wait_for(lambda: cluster.status(1).last_index > logged, what="the write")
+        expired_at = time.monotonic() + 1.5 * TTL_MS / 1000
+        cluster.wait_for(lambda: time.monotonic() > expired_at, what="the end of the TTL")
+        cluster.heal()
+        return result.result()
+
+
+def test_client_raises_instead_of_returning_an_expired_lock(start_cluster):
+    cluster = start_steady(start_cluster, options=ENDLESS)
+    with cluster.client() as client:
+        client.set("connected", 1)
+        with pytest.raises(ReplyLost, match="may have expired"):
+            outlast_the_ttl(cluster, client.lock("lock", timeout=TTL_MS / 1000).acquire)
 
 
 def test_lock_that_waited_for_a_leader_has_a_fresh_ttl(start_cluster: StartCluster) -> None:

@@ -81,6 +81,15 @@ def test_only_missing_packages_are_listed(build: Build, tmp_path: Path) -> None:
     assert suggested_packages(result) == {"libabsl-dev", "libcli11-dev", PYTHON_HEADERS}
 
 
+@pytest.mark.parametrize("version", ["1.0.0", "0.9.90"])
+def test_lmdb_with_other_pages_is_refused(build: Build, tmp_path: Path, version: str) -> None:
+    parts = zip(("MAJOR", "MINOR", "PATCH"), version.split("."), strict=True)
+    (tmp_path / "lmdb.h").write_text("".join(f"#define MDB_VERSION_{a}\t{b}\n" for a, b in parts))
+    result = build.configure(f"-DKVCLUSTER_lmdb_INCLUDE={tmp_path}")
+    assert result.returncode != 0
+    assert f"is from LMDB {version}" in " ".join(result.stderr.split())
+
+
 def test_missing_compiler_is_listed_with_every_library(build: Build, tmp_path: Path) -> None:
     no_compiler = build.configure(compiler="missing-g++")
     assert "The C++ compiler is missing" in no_compiler.stderr

@@ -64,14 +64,6 @@ def test_member_that_misses_a_change_is_reported(start_cluster: StartCluster) ->
     cluster.wait_for(lambda: not is_reported(), what="equal settings")
 
 
-def test_commands_stay_local_until_the_upgrade_is_finished(start_cluster: StartCluster) -> None:
-    cluster = start_cluster(faults=False, options={**LOG_ALL, "newest-feature-level": 2})
-    wait_for_peers(cluster)
-    assert call(cluster, 1, "CONFIG SET timeout 100") == "OK"
-    assert "timeout" not in str(call(cluster, 2, "SLOWLOG GET -1"))
-    assert timeouts(cluster) == ["100", "0", "0"]
-
-
 def test_other_nodes_need_the_permission_and_reveal_no_password(
     start_cluster: StartCluster, tmp_path: Path
 ) -> None:

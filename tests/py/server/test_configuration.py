@@ -1,6 +1,8 @@
 """Tests `kvstore --check` and the environment variables of the native programs."""
 
+import itertools
 import re
+import ssl
 import subprocess
 from pathlib import Path
 
@@ -39,6 +41,61 @@ def test_check_rejects_a_mismatched_key(tmp_path: Path) -> None:
     result = run("kvstore", *flags, other.key)
     assert result.returncode == 2
     assert str(other.key) in result.stderr
+
+
+def self_signed(name: str, key: str) -> None:
+    files = ["-keyout", f"{name}.key", "-out", f"{name}.pem"]
+    command = ["openssl", "req", "-x509", "-nodes", "-subj", "/CN=node", *files, "-newkey"]
+    subprocess.run([*command, *key.split()], check=True, capture_output=True)
+
+
+def check_pair(certificate: str, key: str) -> subprocess.CompletedProcess[str]:
+    flags = ("--tls-cert-file", certificate, "--tls-key-file", key, "--tls-ca-file", certificate)
+    return run("kvstore", "--check", *flags)
+
+
+def test_key_of_another_type_does_not_match() -> None:
+    keys = {"ec": "ec -pkeyopt ec_paramgen_curve:P-384", "rsa": "rsa:2048", "ed": "ed25519"}
+    for name, key in keys.items():
+        self_signed(name, key)
+    for certificate, key in itertools.product(keys, repeat=2):
+        result = check_pair(f"{certificate}.pem", f"{key}.key")
+        assert result.returncode == (0 if certificate == key else 2)
+        assert ("does not match" in result.stderr) == (certificate != key)
+    result = run("kv_client", "--port", "1", "--cert", "rsa.pem", "--key", "ec.key", "ping")
+    assert "does not match" in result.stderr
+
+
+def test_check_rejects_a_curve_that_clients_lack() -> None:
+    self_signed("node", "ec -pkeyopt ec_paramgen_curve:secp256k1")
+    assert "TLS cannot use this certificate" in check_pair("node.pem", "node.key").stderr
+
+
+def test_check_rejects_a_malformed_date() -> None:
+    self_signed("node", "ed25519")
+    file = Path("node.pem")
+    broken = re.sub(
+        rb"\x17\r\d{12}Z", b"\x17\r" + b"9" * 12 + b"Z", ssl.PEM_cert_to_DER_cert(file.read_text())
+    )
+    file.write_text(ssl.DER_cert_to_PEM_cert(broken))
+    assert "invalid date" in check_pair("node.pem", "node.key").stderr
+
+
+@pytest.mark.parametrize(("encoding", "code"), [("utf-8-sig", 0), ("utf-16", 2)])
+def test_pem_files_from_windows(encoding: str, code: int) -> None:
+    self_signed("node", "ed25519")
+    for file in Path().iterdir():
+        file.write_text(file.read_text(), encoding, newline="\r\n")
+    result = check_pair("node.pem", "node.key")
+    assert (result.returncode, "PEM text in UTF-8" in result.stderr) == (code, code != 0)
+
+
+def test_kv_client_rejects_values_that_it_would_misread() -> None:
+    for flag, value in (("--timeout-ms", "0100"), ("--seq", "-1"), ("--host", "localhost\r")):
+        flags = {"--port": "1", "--client-id": "c", "--seq": "1", flag: value}
+        result = run("kv_client", *(f"{name}={text}" for name, text in flags.items()), "incr", "n")
+        assert result.returncode == 2
+        assert f"{flag}: " in result.stderr
 
 
 def test_check_rejects_a_file_as_data_directory() -> None:

@@ -28,6 +28,7 @@ from tests.py.support.machine import Machine
 RELEASES = sorted(path.name for path in GOLDEN.iterdir() if path.is_dir())
 DIRECTORIES = ("crashed", "restored")
 RELEASES_WITH_VOLUME = [name for name in RELEASES if name not in ("0.3.0", "0.4.0")]
+LEVELS = [(name, level) for level, name in enumerate(RELEASES, start=1)]
 NEWEST_LEVEL = StateMachine().level
 
 
@@ -159,7 +160,7 @@ def test_redis_server_recognizes_its_files_and_its_old_password(
         pytest.param("archive", marks=pytest.mark.full),
     ],
 )
-@pytest.mark.parametrize(("version", "level"), [("0.3.0", 1), ("0.4.0", 2), ("0.5.0", 3)])
+@pytest.mark.parametrize(("version", "level"), LEVELS)
 def test_release_reaches_the_newest_level(
     tmp_path: Path, version: str, level: int, name: str
 ) -> None:
@@ -180,6 +181,21 @@ def test_release_reaches_the_newest_level(
         assert admin.upgrade_status(client).level == NEWEST_LEVEL
         golden.check_contents(cluster)
         admin.take_backup(client, golden.files / "new.kvbackup")
+
+
+@pytest.mark.parametrize(("version", "level"), LEVELS)
+def test_directory_grows_into_a_cluster_at_its_own_level(
+    tmp_path: Path, version: str, level: int
+) -> None:
+    unpack(GOLDEN / version, tmp_path).install("crashed")
+    with PatientCluster(nodes=1, directory=tmp_path, faults=False) as cluster:
+        wait_for_held_pops(cluster)
+        with cluster.node_client(cluster.add_node()) as joined:
+            assert joined.incr("joined") == 1
+            assert joined.get("joined") == b"1"
+        with cluster.client() as client:
+            assert admin.upgrade_status(client).level == level
+        cluster.assert_hashes_equal()
 
 
 @pytest.mark.parametrize(

@@ -20,7 +20,8 @@ Reply acl_deluser(const WriteContext& context, const Request& request) {
   const auto before = context.users.all();
   Reply reply = context.users.remove(request.args);
   for (const auto& [name, user] : *before) {
-    if (!context.users.all()->contains(name)) context.keyspace.sessions().abandon(user.created_at);
+    if (!context.users.all()->contains(name))
+      context.keyspace.sessions().expire_user(user.created_at);
   }
   return reply;
 }

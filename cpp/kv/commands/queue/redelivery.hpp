@@ -4,7 +4,7 @@
 //
 // A pending pop belongs to the client's node, and has no deadline. That node settles the pop
 // (frontend/request/pop_ledger.hpp). It either confirms the delivery or puts the elements back for
-// redelivery. If the node is gone, the leader puts them back (replica/absence/abandoned_pops.hpp).
+// redelivery. If the node is gone, the leader puts them back (replica/absence/redeliveries.hpp).
 #pragma once
 
 #include <span>

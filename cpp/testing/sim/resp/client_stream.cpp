@@ -30,6 +30,9 @@ class ClientStream::NodeEnd final : public frontend::Socket {
     const Host& host = stream_->host_;
     return host.to_local(stream_->world_.scheduler.now()) - host.to_local(stream_->established_at_);
   }
+  [[nodiscard]] Duration acknowledge_input() override {
+    return 3 * stream_->world_.profile.latency_min;  // twice the mean of latency()
+  }
   void close_after_flush() override {
     if (!std::exchange(stream_->is_closing_, true)) schedule_flush();
   }
@@ -103,13 +106,30 @@ void ClientStream::arrive() {
   if (++lost_segments_ == 1) retransmit(std::chrono::milliseconds(200));  // Linux's minimum timeout
 }
 
-// TCP doubles its timeout, so the segments may arrive long after the fault has ended.
+// TCP doubles its timeout, so a segment may arrive long after the fault has ended. The others
+// follow when that one is acknowledged, unless they are lost once more.
 void ClientStream::retransmit(Duration timeout) {
-  world_.scheduler.call_at(world_.scheduler.now() + timeout, 0,
-                           [self = shared_from_this(), timeout] {
-                             if (self->is_blocked()) return self->retransmit(2 * timeout);
-                             self->receive(std::exchange(self->lost_segments_, 0));
-                           });
+  world_.scheduler.call_at(
+      world_.scheduler.now() + timeout, 0, [self = shared_from_this(), timeout] {
+        if (self->is_blocked()) return self->retransmit(2 * timeout);
+        const Instant now = self->world_.scheduler.now();
+        Retransmission& sent = self->retransmissions_.emplace_back(now);
+        for (std::size_t i = 0; i < self->lost_segments_; ++i) sent.data += self->segments_[i].data;
+        const bool has_more = --self->lost_segments_ > 0;
+        self->receive(1);
+        if (!has_more) return;
+        self->world_.scheduler.call_at(now + 2 * self->latency(), 0, [self, timeout] {
+          if (self->is_blocked() || self->random_.chance(1, 3)) return self->retransmit(timeout);
+          self->receive(std::exchange(self->lost_segments_, 0));
+        });
+      });
+}
+
+std::optional<Instant> ClientStream::retransmitted_at(BytesView text) const {
+  for (const Retransmission& each : retransmissions_) {
+    if (each.data.contains(text)) return each.began_at;
+  }
+  return std::nullopt;
 }
 
 void ClientStream::receive(std::size_t segments) {

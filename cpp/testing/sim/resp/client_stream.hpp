@@ -10,6 +10,8 @@
 #include <deque>
 #include <functional>
 #include <memory>
+#include <optional>
+#include <vector>
 
 #include "frontend/socket.hpp"
 #include "testing/sim/host.hpp"
@@ -62,6 +64,8 @@ class ClientStream : public std::enable_shared_from_this<ClientStream> {
   // The times at which the node's kernel received the latest data and the hang-up.
   [[nodiscard]] Instant data_arrived_at() const { return data_arrived_at_; }
   [[nodiscard]] Instant hang_up_arrived_at() const { return hang_up_arrived_at_; }
+  // If the input with `text` was lost, returns when its retransmission began to arrive.
+  [[nodiscard]] std::optional<Instant> retransmitted_at(BytesView text) const;
   // The output that the node wrote to the socket before it could know of a hang-up.
   [[nodiscard]] const Bytes& sent_in_time() const { return sent_in_time_; }
 
@@ -70,6 +74,11 @@ class ClientStream : public std::enable_shared_from_this<ClientStream> {
   struct Segment {
     enum class Kind : std::uint8_t { kData, kFin, kClose, kReset };
     Kind kind = Kind::kData;
+    Bytes data{};
+  };
+
+  struct Retransmission {
+    Instant began_at;
     Bytes data{};
   };
 
@@ -99,6 +108,7 @@ class ClientStream : public std::enable_shared_from_this<ClientStream> {
 
   std::deque<Segment> segments_;   // in transit to the node
   std::size_t lost_segments_ = 0;  // the first of segments_, which await a retransmission
+  std::vector<Retransmission> retransmissions_;
   Instant last_arrival_{};
   Instant data_arrived_at_{};
   Instant hang_up_arrived_at_ = Instant::max();

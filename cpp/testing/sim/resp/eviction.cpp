@@ -85,8 +85,7 @@ Task RespWorkloads::read_cache(RespClient& client) {
     client.connect();
     Response response = co_await client.call("SELECT", kCacheDatabase);
     if (response.ok()) response = co_await client.call("FLUSHDB");
-    if (!response.ok() || !client.is_idle() || client.host().state().level() < kSecondLevel)
-      continue;
+    if (!response.ok() || !client.is_idle()) continue;
     const Term term = client.host().term();
     const Bytes used = fmt::format("used.{}", ++last_value_);
     const Bytes unused = "un" + used;

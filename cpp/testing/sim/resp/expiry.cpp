@@ -66,10 +66,6 @@ Task RespWorkloads::read_expiring(RespClient& client) {
       co_await client.sleep(left + random_duration(random, milliseconds(10)));
     }
     client.maybe_reconnect();
-    // At the first feature level, a follower does not learn the leader's time.
-    const bool is_upgraded =
-        world_.profile.initial_level > kFirstLevel ||
-        (client.host().is_serving() && client.host().state().level() > kFirstLevel);
     const bool was_gone = token.is_gone;
     const bool precedes_write = random.chance(1, 3);
     const Duration sent = true_time();
@@ -103,7 +99,7 @@ Task RespWorkloads::read_expiring(RespClient& client) {
         client.report(Check::kExpiry, fmt::format("{} is gone before its deadline", name));
     } else if (was_gone) {
       client.report(Check::kExpiry, fmt::format("{} is back after it had expired", name));
-    } else if (is_upgraded && sent > token.latest_deadline) {
+    } else if (sent > token.latest_deadline) {
       // The delay that a failover has caused is known once the new leader has logged an entry.
       co_await client.sleep(std::chrono::seconds(1));
       if (!is_overdue(received)) continue;

@@ -19,6 +19,9 @@ settings::NodeOptions frontend_options(const Profile& profile, const replica::Op
   options.request_timeout = replica.request_timeout;
   options.election_timeout = {replica.raft.election_timeout_min, replica.raft.election_timeout_max};
   options.leader_wait = replica.leader_wait;
+  options.max_data_bytes = replica.max_data_bytes;
+  options.maxmemory_policy = replica.eviction.policy;
+  options.eviction_databases = replica.eviction.databases;
   // Set both limits explicitly, because their defaults depend on the machine that runs the test.
   options.limits = replica.limits;
   options.memory_bytes = std::size_t{1} << 30U;

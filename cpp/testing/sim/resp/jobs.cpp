@@ -18,9 +18,7 @@ void Jobs::on_received(const RespClient& client, const Bytes& value) {
   on_write_succeeded(client);  // this pop is a write, too
   Job& job = jobs_.at(value);
   Consumer& consumer = consumers_.at(client.connection());
-  const Host& host = client.host();
-  const bool is_upgraded = host.is_serving() && host.state().level() >= kFourthLevel;
-  consumer.last = &job.deliveries.emplace_back(host.id(), consumer.requested_at, is_upgraded);
+  consumer.last = &job.deliveries.emplace_back(client.host().id(), consumer.requested_at);
   if (job.deliveries.size() > 1) world_.coverage.hit(Path::kJobRepeated);
   if (final_deliveries(job) > 1)
     client.report(Check::kRedelivery, fmt::format("received {} after its pop was final", value));
@@ -48,7 +46,7 @@ std::ptrdiff_t Jobs::final_deliveries(const Job& job) const {
   return std::ranges::count_if(job.deliveries, [this](const Delivery& delivery) {
     if (world_.invariants.members().find(NodeId(delivery.node)) == nullptr) return false;
     const Instant end = std::min(delivery.final_at, world_.scheduler.now());
-    return (delivery.is_followed_by_write && delivery.is_upgraded) ||
+    return delivery.is_followed_by_write ||
            !world_.outages.had_outage(delivery.node, delivery.requested_at, end);
   });
 }

@@ -30,7 +30,7 @@ class Jobs {
   // From now on, the client may rely on the last pop of its connection, unless its node has had an
   // outage since that pop.
   void on_pop_final(const RespClient& client);
-  // Like on_pop_final(). From feature level 4, the pop is final even after an outage.
+  // Like on_pop_final(), but the pop is final even after an outage.
   void on_write_succeeded(const RespClient& client);
   // The last job that the client received must be recorded or return.
   void on_dropped(const RespClient& client);
@@ -41,7 +41,6 @@ class Jobs {
   struct Delivery {
     std::uint8_t node = 0;
     Instant requested_at;
-    bool is_upgraded = false;  // the node had applied feature level 4
     Instant final_at = Instant::max();
     bool is_followed_by_write = false;
     bool is_dropped = false;

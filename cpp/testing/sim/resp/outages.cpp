@@ -9,10 +9,18 @@ namespace kvcluster::sim {
 void Outages::on_message(std::uint8_t leader, const raft::Configuration& members,
                          std::uint8_t member, Instant now) {
   std::array<Instant, 8>& heard_at = nodes_[leader].heard_at;
-  heard_at[leader] = heard_at[member] = now;
-  const Instant majority_heard_at =
-      raft::quorum_value(members, [&](NodeId voter) { return heard_at[voter.value()]; });
-  if (now - majority_heard_at > profile_.replica.raft.heartbeat_interval * 3 / 2) return;
+  std::array<Instant, 8>& working_at = nodes_[leader].heard_working_at;
+  for (const std::uint8_t node : {leader, member}) {
+    const std::vector<Silence>& hangs = nodes_[node].disk_hangs;
+    heard_at[node] = now;
+    if (hangs.empty() || hangs.back().end <= now) working_at[node] = now;
+  }
+  const auto has_majority = [&](const std::array<Instant, 8>& times) {
+    const Instant time = raft::quorum_value(members, [&](NodeId id) { return times[id.value()]; });
+    return now - time <= profile_.replica.raft.heartbeat_interval * 3 / 2;
+  };
+  if (has_majority(working_at)) on_contact(kWorkingMajority, now);
+  if (!has_majority(heard_at)) return;
   for (const std::uint8_t node : {kCluster, leader, member}) on_contact(node, now);
 }
 
@@ -36,8 +44,8 @@ Instant Outages::next_running(std::uint8_t node, Instant time) const {
 void Outages::on_iteration(std::uint8_t node, bool leads_alone, Instant now) {
   const bool led_alone = std::exchange(nodes_[node].leads_alone, leads_alone);
   if (!leads_alone) return;
-  if (led_alone) nodes_[node].contact = now;
-  for (const std::uint8_t each : {kCluster, node}) on_contact(each, now);
+  if (led_alone) nodes_[node].contact = nodes_[kWorkingMajority].contact = now;
+  for (const std::uint8_t each : {kCluster, kWorkingMajority, node}) on_contact(each, now);
 }
 
 void Outages::on_contact(std::uint8_t node, Instant now) {
@@ -83,7 +91,10 @@ bool Outages::had_outage(std::uint8_t node, Instant begin, Instant end, Duration
     if (hang.begin <= end && hang.end >= begin - kLearningTime)
       total += std::min(hang.end, end) - hang.begin;
   }
-  return has_failed(node, begin, end) || may_exceed(total, length);
+  Duration without_commits{};
+  for (const Silence& silence : silences_around(kWorkingMajority, begin, end))
+    without_commits += silence.end - silence.begin;
+  return has_failed(node, begin, end) || may_exceed(std::max(total, without_commits), length);
 }
 
 bool Outages::had_long_absence(std::uint8_t node, Instant begin, Instant end) const {

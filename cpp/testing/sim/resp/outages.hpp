@@ -61,7 +61,8 @@ class Outages {
   // if the node has failed between `begin` and `end`, or may have acted on an outage in that time.
   // Requires: `end` is not in the future.
   //
-  // The outage is a silence or a hang of the disk, above `length`.
+  // The outage is a silence, a hang of the disk or a time in which nothing can commit, above
+  // `length`.
   [[nodiscard]] bool had_outage(std::uint8_t node, Instant begin, Instant end,
                                 Duration length = kMinOutage) const;
   // The outage is an absence above the limit. Time without any leader does not count, unless a
@@ -73,7 +74,8 @@ class Outages {
     Instant contact{};
     Instant read_requested_at{};
     bool leads_alone = false;
-    std::array<Instant, 8> heard_at{};  // from each member, while this node was the leader
+    std::array<Instant, 8> heard_at{};          // from each member, while this node was the leader
+    std::array<Instant, 8> heard_working_at{};  // the same, but only while its disk did not hang
     std::vector<Silence> silences;
     std::vector<Silence> disk_hangs;
     std::vector<Silence> pauses;
@@ -81,6 +83,8 @@ class Outages {
   };
   // This element of nodes_ is silent while no leader hears from a majority.
   static constexpr std::uint8_t kCluster = 0;
+  // This one is also silent while that majority needs a member whose disk hangs.
+  static constexpr std::uint8_t kWorkingMajority = 8;
 
   void on_contact(std::uint8_t node, Instant now);
   [[nodiscard]] bool has_failed(std::uint8_t node, Instant begin, Instant end) const;
@@ -89,7 +93,7 @@ class Outages {
   [[nodiscard]] bool may_exceed(Duration measured, Duration limit) const;
 
   const Profile& profile_;
-  std::array<Node, 8> nodes_;
+  std::array<Node, 9> nodes_;
 };
 
 }  // namespace kvcluster::sim

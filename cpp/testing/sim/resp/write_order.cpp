@@ -27,8 +27,10 @@ std::int64_t to_millis(Duration duration) { return duration / std::chrono::milli
 
 Bytes WriteOrder::next_element(const RespClient& client, const Bytes& key) {
   keys_.insert(key);
-  writes_.push_back({.stream = client.stream(), .sent_at = world_.scheduler.now()});
-  return fmt::format("{}{};", kElementPrefix, writes_.size() - 1);
+  Bytes element = fmt::format("{}{};", kElementPrefix, writes_.size());
+  writes_.push_back(
+      {.element = element, .stream = client.stream(), .sent_at = world_.scheduler.now()});
+  return element;
 }
 
 void WriteOrder::on_abandoned(const RespClient& client) {
@@ -91,11 +93,11 @@ Duration WriteOrder::absence_at_hang_up(const Write& write) const {
   return found == absences_.end() ? Duration{} : found->served;
 }
 
-Duration WriteOrder::longest_delay(const Write& write, Instant begin) const {
+Duration WriteOrder::longest_delay(const Write& write, Instant begin, Instant until) const {
   Duration longest{};
   for (const Outages::Silence& silence : world_.outages.silences(write.stream->host().id())) {
     if (silence.begin > write.abandoned_at) break;
-    const Instant end = std::min(silence.end, write.reached_leader_at);
+    const Instant end = std::min(silence.end, until);
     longest = std::max(longest, end - std::max(silence.begin, begin));
   }
   return longest;
@@ -114,18 +116,22 @@ std::optional<std::string> WriteOrder::why_forbidden(const Write& write) const {
   const bool was_readable_in_time = readable_at < hang_up_arrived_at;
   const bool was_forwarded_late = write.forwarded_at > hang_up_arrived_at;
 
-  // "An unfinished upgrade keeps some behavior of the old release." Below level 4, nodes do not
-  // learn of absences, and drop only the writes that they hold.
-  const bool is_upgraded = world_.profile.initial_level >= kFourthLevel;
-  if (!is_upgraded && write.forwarded_at != Instant{} && !was_forwarded_late) return std::nullopt;
-
   // "After a long absence, it drops the write even if it does not [see the hang-up]."
   const Duration absence = absence_at_hang_up(write);
-  if (is_upgraded && absence > outages.absence_limit() + kOrderTolerance)
+  if (absence > outages.absence_limit() + kOrderTolerance)
     return fmt::format("its node was away for {} ms", to_millis(absence));
 
   // "The node does not see the hang-up, and has no long absence."
   if (hang_up_arrived_at == Instant::max()) return std::nullopt;
+
+  // The client's kernel still had the write and the hang-up when an outage of the node ended.
+  const Duration min_outage =
+      std::max(Outages::kMinOutage, world_.profile.replica.raft.heartbeat_interval * 5 / 2);
+  const std::optional<Instant> resent_at = write.stream->retransmitted_at(write.element);
+  if (resent_at > write.abandoned_at &&
+      hang_up_arrived_at - *resent_at <= 4 * world_.profile.latency_min &&
+      longest_delay(write, write.sent_at, *resent_at) > min_outage + kOrderTolerance)
+    return "its hang-up arrived one round trip after it";
 
   // "A write that has reached the leader is not dropped either." That may be its own node.
   const bool has_reached_leader =
@@ -141,9 +147,7 @@ std::optional<std::string> WriteOrder::why_forbidden(const Write& write) const {
   if (was_readable_in_time) delayed_from = std::max(readable_at, write.forwarded_in_time_at);
 
   // "The delay has another cause", or "the cluster has only one voter", which is never silent.
-  const Duration delay = longest_delay(write, delayed_from);
-  const Duration min_outage =
-      std::max(Outages::kMinOutage, world_.profile.replica.raft.heartbeat_interval * 5 / 2);
+  const Duration delay = longest_delay(write, delayed_from, write.reached_leader_at);
   if (delay <= min_outage + kOrderTolerance) return std::nullopt;
 
   return fmt::format("an outage delayed it by {} ms", to_millis(delay));

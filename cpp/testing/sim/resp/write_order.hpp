@@ -47,6 +47,7 @@ class WriteOrder {
 
  private:
   struct Write {
+    Bytes element;
     std::shared_ptr<const ClientStream> stream;
     Instant sent_at;
     std::optional<Instant> abandoned_at{};
@@ -68,9 +69,9 @@ class WriteOrder {
   [[nodiscard]] bool has_led(std::uint8_t node, Instant begin, Instant end) const;
   // Returns the served time of the absence in which the client gave up, or zero.
   [[nodiscard]] Duration absence_at_hang_up(const Write& write) const;
-  // Returns the longest time after `begin` for which one outage kept the write from the leader.
+  // Returns the longest time from `begin` to `until` in which one outage delayed the write.
   // Outages that began after the client gave up do not count.
-  [[nodiscard]] Duration longest_delay(const Write& write, Instant begin) const;
+  [[nodiscard]] Duration longest_delay(const Write& write, Instant begin, Instant until) const;
   // Returns the reason why the write must not overtake another, or nullopt if it may.
   [[nodiscard]] std::optional<std::string> why_forbidden(const Write& write) const;
 

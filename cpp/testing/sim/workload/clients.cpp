@@ -287,13 +287,17 @@ void Clients::on_reply(std::uint64_t request_id, const replica::Completion& comp
   ClientCall& request = requests_[request_id];
   Client& client = clients_[request.client];
   const auto* error = std::get_if<kv::ErrorReply>(&completion.reply.value);
-  // The write was applied, but a key that it created may have expired while its reply was delayed.
-  if (error != nullptr && kv::error_code(error->text) == "UNCERTAIN") {
-    const Duration delay = scheduler_.now() - kOrigin - request.delivered_at;
-    if (request.once || delay + delay / 20 < std::chrono::seconds(1)) {  // allow for clock drift
-      invariants_.report(Check::kUncertain, request.node,
-                         fmt::format("a write {} a session was reported as late after {} ms",
-                                     request.once ? "in" : "outside", delay.count() / 1000));
+  // The write was applied, but a key whose TTL it set may have expired before the reply.
+  if (error != nullptr && kv::error_field(error->text, "reason") == "ttl") {
+    const Duration since =
+        request.once ? request.deadline - kOrigin - kRequestTimeout : request.delivered_at;
+    const Duration delay = scheduler_.now() - kOrigin - since;
+    const bool is_too_soon = delay + delay / 20 < std::chrono::seconds(1);  // allow for clock drift
+    if (is_too_soon || kv::error_code(error->text) != (request.once ? "APPLIED" : "UNCERTAIN")) {
+      invariants_.report(
+          Check::kUncertain, request.node,
+          fmt::format("after {} ms, a write {} a session received {}", delay.count() / 1000,
+                      request.once ? "in" : "outside", error->text));
     }
     request.maybe_applied = true;
     return finish(request_id, check::Outcome::kUnknown);

@@ -25,13 +25,21 @@ groups:
       - alert: KvclusterNoLeader
         # Followers also report the leader, so a failed scrape of the leader does not fire this.
         expr: max by (job) (kvcluster_leader_id{job="kvcluster"}) == 0
-        for: 30s
+        for: 10s
         labels:
           severity: critical
         annotations:
           summary: No reachable node of {{ $labels.job }} has a leader. Reads and writes fail.
           description: >-
             Run `kvcluster status`. A majority of the members must be running and connected.
+      - alert: KvclusterCannotCommit
+        # The leader has already waited for 10 seconds.
+        expr: max by (job) (kvcluster_warning{job="kvcluster", name="cannot_commit"}) == 1
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.job }} has a leader, but commits no writes."
+          description: Run `kvcluster status`. Check the disks of the members, and their network.
       - alert: KvclusterDown
         expr: absent(kvcluster_build_info{job="kvcluster"})
         for: 30s
@@ -96,7 +104,9 @@ groups:
           summary: Prometheus cannot scrape the proxy {{ $labels.instance }}.
           description: Check that the proxy runs, and that Prometheus can reach its --status port.
       - alert: KvclusterDiverged
-        expr: sum by (job) (increase(kvcluster_hash_mismatches_total{job="kvcluster"}[10m])) > 0
+        expr: >-
+          sum by (job) (increase(kvcluster_hash_mismatches_total{job="kvcluster"}[10m])) > 0
+          or max by (job) (kvcluster_warning{job="kvcluster", name="checksums_differ"}) == 1
         labels:
           severity: critical
         annotations:
@@ -147,15 +157,17 @@ groups:
             The writes timed out or lost their leader, and may have been applied. Clients that use
             KV.ONCE retry them safely. Other clients must check before they retry.
       - alert: KvclusterQuotaExceeded
-        expr: kvcluster_quota_exceeded{job="kvcluster"} == 1
+        # Only the leader refuses writes. A follower's full disk raises KvclusterDiskFilling.
+        expr: >-
+          kvcluster_quota_exceeded{job="kvcluster"} == 1
+          and kvcluster_is_leader{job="kvcluster"} == 1
         labels:
           severity: critical
         annotations:
-          summary: "{{ $labels.instance }} has a full disk or more data than --max-data-bytes."
+          summary: The leader {{ $labels.instance }} refuses writes that add data.
           description: >-
-            Run kvcluster status. It says how much space must be free, and whether deleting keys
-            helps. Writes that grow the data are refused while the leader or a majority is affected.
-            A single follower stops when its disk runs out.
+            Run kvcluster status. It says whether disks are full or the data has reached
+            max-data-bytes, how much space must be free, and whether deleting keys helps.
       - alert: KvclusterDataNearLimit
         expr: max by (job) (kvcluster_warning{job="kvcluster", name="quota_nearly_full"}) == 1
         for: 1m
@@ -180,6 +192,13 @@ groups:
           description: >-
             The headroom is low, or will run out within 4 hours at the current rate. Add disk space.
             Writes are refused when less than kvcluster_required_disk_bytes is free.
+      - alert: KvclusterDiskStalled
+        expr: kvcluster_warning{job="kvcluster", name="disk_stalled"} == 1
+        labels:
+          severity: warning
+        annotations:
+          summary: The disk of {{ $labels.instance }} has completed no sync for 10 seconds.
+          description: Check that disk, and the kernel's log.
       - alert: KvclusterSlowDisk
         expr: >-
           rate(kvcluster_wal_sync_seconds_total{job="kvcluster"}[5m])

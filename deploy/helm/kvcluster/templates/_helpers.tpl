@@ -90,15 +90,6 @@ app.kubernetes.io/component: proxy
 {{- end -}}
 {{- end }}
 
-{{/* Whether the proxies' image has version 0.6.0. A running pod reveals that even for a digest. */}}
-{{- define "kvcluster.proxyIsOld" -}}
-{{- $image := include "kvcluster.proxyImage" . -}}
-{{- $existing := lookup "apps/v1" "DaemonSet" .Release.Namespace (print (include "kvcluster.name" .) "-proxy") -}}
-{{- $running := $existing | dig "spec" "template" "spec" "containers" (list dict) | first -}}
-{{- $lacksStatus := and (eq $image (toString $running.image)) (not (contains "--status" (toJson $running.args))) -}}
-{{ if or $lacksStatus (contains ":0.6.0" $image) }}true{{ end }}
-{{- end }}
-
 {{/* Metadata that all resources share. */}}
 {{- define "kvcluster.metadata" -}}
 {{- $release := dict "app.kubernetes.io/version" .Chart.AppVersion "app.kubernetes.io/managed-by" .Release.Service -}}

@@ -60,7 +60,7 @@ spec:
 {{- else if $image.digest -}}
 {{- fail (printf "%s needs the -remote image. Since image.digest is set, also set image.remoteDigest." .location) -}}
 {{- else -}}
-{{ $repository }}:{{ $image.tag | default .Chart.AppVersion }}{{ ternary "-remote" "" $remote }}
+{{ $repository }}:{{ include "kvcluster.text" ($image.tag | default .Chart.AppVersion) }}{{ ternary "-remote" "" $remote }}
 {{- end -}}
 {{- end }}
 
@@ -73,6 +73,31 @@ securityContext:
   allowPrivilegeEscalation: false
   readOnlyRootFilesystem: true
   capabilities: {drop: [ALL]}
+{{- end }}
+
+{{/* A value as text. toJson prints large numbers without an exponent. */}}
+{{- define "kvcluster.text" -}}
+{{- if kindIs "slice" . -}}
+{{ range $index, $item := . }}{{ if $index }},{{ end }}{{ include "kvcluster.text" $item }}{{ end }}
+{{- else -}}
+{{ kindIs "string" . | ternary . (toJson .) }}
+{{- end -}}
+{{- end }}
+
+{{/* The arguments for `settings`. YAML has turned the words off, yes and no into booleans. */}}
+{{- define "kvcluster.settings" -}}
+{{- $words := dict "log-level=false" "log-level=off" "tls-auth-clients=true" "tls-auth-clients=yes" "tls-auth-clients=false" "tls-auth-clients=no" -}}
+{{- range $flag, $value := .Values.settings }}
+{{- if not (kindIs "invalid" $value) }}
+{{- $setting := print $flag "=" (include "kvcluster.text" $value) }}
+{{- if eq $setting (print $flag "=") }}
+- "--{{ $flag }}"
+- ""
+{{- else }}
+- {{ print "--" (get $words $setting | default $setting) | quote }}
+{{- end }}
+{{- end }}
+{{- end }}
 {{- end }}
 
 {{/* The items of a list from the values, to continue a list in a template. */}}

@@ -6,14 +6,12 @@
 {{- $_ := set $values "podLabels" ($proxy.podLabels | default dict) }}
 {{- $_ := set $values "podAnnotations" ($proxy.podAnnotations | default dict) }}
 {{- $_ := set $values "tolerations" (dig "tolerations" (list (dict "operator" "Exists")) $proxy) }}
-{{- /* A proxy of version 0.6.0 has no status port. It keeps its whole pod, so that a new chart does not replace it. */}}
-{{- $isOld := include "kvcluster.proxyIsOld" . }}
-{{- $shutdownSeconds := 5 }}
-{{- if not $isOld }}
-{{- $shutdownSeconds = $proxy.shutdownSeconds | default 35 | int }}
+{{- $shutdownSeconds := $proxy.shutdownSeconds | default 35 | int }}
 {{- $_ := set $values "nodeSelector" (merge (dict "kubernetes.io/os" "linux") ($proxy.nodeSelector | default dict)) }}
-{{- end }}
 {{- $pod := merge (dict "component" "proxy" "Values" $values "image" (include "kvcluster.proxyImage" .)) (pick . "Chart" "Release") }}
+{{- if contains ":0.6.0" $pod.image }}
+{{- fail (print "the proxies' image " $pod.image " cannot start with this chart. Set proxy.image to version 0.7.0 or later") }}
+{{- end }}
 # HAProxy on every host. It disconnects the clients of a member whose host no longer answers.
 apiVersion: apps/v1
 kind: DaemonSet
@@ -37,9 +35,7 @@ spec:
       {{- with $proxy.affinity }}
       affinity: {{ toJson . }}
       {{- end }}
-      {{- if not $isOld }}
       terminationGracePeriodSeconds: {{ add $shutdownSeconds 5 }}
-      {{- end }}
       containers:
         - name: proxy
           {{- include "kvcluster.container" $pod | nindent 10 }}
@@ -49,14 +45,10 @@ spec:
             - --max-connections={{ $proxy.maxConnections | default 8000 | int }}
             # These are all members that a release can have. Each is used once its name exists.
             - --nodes={{ range until 5 }}{{ if . }},{{ end }}{{ include "kvcluster.name" $ }}-{{ . }}.{{ include "kvcluster.peerDomain" $ }}.{{ end }}
-            {{- if not $isOld }}
             - --status=0.0.0.0:8404
-            {{- end }}
           ports:
             - {name: redis, containerPort: 9001}
-            {{- if not $isOld }}
             - {name: status, containerPort: 8404}
-            {{- end }}
           # HAProxy accepts connections even if no member does.
           startupProbe:
             tcpSocket: {port: redis}

@@ -55,10 +55,7 @@ spec:
             {{- else if .Values.tls.requireClientCertificates }}
             {{- fail "tls.requireClientCertificates needs tls.enabled=true." }}
             {{- end }}
-            {{- /* toJson prints large numbers without an exponent. */}}
-            {{- range $flag, $value := .Values.settings }}
-            - "--{{ $flag }}={{ toJson $value | trimAll "\"" }}"
-            {{- end }}
+            {{- include "kvcluster.settings" . | trim | nindent 12 }}
           env:
             - name: POD_NAME
               valueFrom: {fieldRef: {fieldPath: metadata.name}}

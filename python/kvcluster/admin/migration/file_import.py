@@ -107,6 +107,7 @@ def import_file(
             keep_expired=False,
             databases=found.databases,
         )
+    writer.require_room()
     writer.finish()
     return report
 

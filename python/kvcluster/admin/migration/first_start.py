@@ -18,10 +18,17 @@ from contextlib import ExitStack, contextmanager, nullcontext
 from dataclasses import replace
 from pathlib import Path
 
-from kvcluster.admin.migration import handover
+from kvcluster.admin.migration import cache_size, handover
 from kvcluster.admin.migration.handover import Log
 from kvcluster.admin.migration.redis_files import RedisFiles, files_in, sync
-from kvcluster.admin.migration.start_plan import Facts, LoadFailed, OwnData, StartOptions, decide
+from kvcluster.admin.migration.start_plan import (
+    Facts,
+    LoadFailed,
+    OwnData,
+    StartOptions,
+    check_size,
+    decide,
+)
 
 _PROGRESS_SECONDS = 5.0
 _RECREATE = "A Kubernetes Deployment needs `strategy: Recreate`"
@@ -29,7 +36,6 @@ _INTERRUPTED = (
     "The previous load was interrupted, and starts over. If this repeats, the likely cause is a "
     "startup or liveness probe that ends the container, because the port is closed during the load"
 )
-_DUMP_HEADER_BYTES = 256  # Only the version and the word size precede the time.
 
 
 def load_redis_files(files: RedisFiles, options: StartOptions, log: Log) -> Path | None:
@@ -54,6 +60,7 @@ def load_redis_files(files: RedisFiles, options: StartOptions, log: Log) -> Path
             found, was_interrupted = [], unfinished[0].exists()
             if has_work and not files.link_user():
                 handover.clean_up(data_dir)
+                _check_restored_size(files, options)
                 found = handover.complete(files, options, log)
             plan = decide(files, options, _observe(files, options, found))
             for level, message in plan.notes:
@@ -62,7 +69,8 @@ def load_redis_files(files: RedisFiles, options: StartOptions, log: Log) -> Path
                 if was_interrupted:
                     log("warn", _INTERRUPTED)
                 _commit_load(plan.source, files, options, log)
-                handover.complete(files, options, log)
+                if changed := handover.complete(files, options, log):  # Redis is still running.
+                    decide(files, options, _observe(files, options, changed))
             return _prepare_link(files, log, appendonly=options.appendonly)
     except OSError as error:
         raise LoadFailed(
@@ -89,7 +97,7 @@ def _observe(files: RedisFiles, options: StartOptions, found: list[Path]) -> Fac
         facts = replace(facts, manifest="own" if files.is_own(files.manifest) else "foreign")
     if files.dump and files.dump in found:
         with files.dump.open("rb") as file:
-            header = file.read(_DUMP_HEADER_BYTES)
+            header = file.read(cache_size.HEADER_BYTES)
         facts = replace(facts, dump_is_empty=not header)
         # A copy has a new modification time. The recorded time is rounded down to a second.
         if field := re.search(rb"(?s)\xfa\x05ctime\xc2(.{4})", header):
@@ -98,12 +106,27 @@ def _observe(files: RedisFiles, options: StartOptions, found: list[Path]) -> Fac
     return facts
 
 
+def _check_restored_size(files: RedisFiles, options: StartOptions) -> None:
+    """A restore of Redis's files does not know the node's arguments."""
+    if (record := files.data_dir / handover.RESTORED_SIZE).exists():
+        data_bytes, used_memory, stored_policy = record.read_text().split(" ")
+        options = replace(options, policy=stored_policy or options.policy)
+        check_size(options, int(data_bytes), int(used_memory), _file_bytes(files))
+        record.unlink()
+
+
+def _file_bytes(files: RedisFiles) -> int:
+    return sum(size for size, _ in _versions(files).values())
+
+
 def _commit_load(source: Path, files: RedisFiles, options: StartOptions, log: Log) -> None:
     """Creates the data directory with a record of the files that it makes stale."""
     scratch, versions = handover.scratch_path(files.data_dir), _versions(files)
     with _stoppable(scratch, log), ExitStack() as cleanup:
         cleanup.callback(shutil.rmtree, scratch, ignore_errors=True)
-        loaded = _load(source, scratch, options, log)
+        loaded = _load(source, scratch, files, options, log)
+        if not options.in_cluster:
+            handover.write_load_time(loaded, versions)
         if _versions(files) != versions:
             raise LoadFailed(
                 f"{source} changed while it was loaded. Stop the Redis server that uses "
@@ -169,7 +192,7 @@ def _own_data(data_dir: Path, *, in_cluster: bool) -> OwnData | None:
         return OwnData(has_keys=True, has_peers=in_cluster, written_at=written_at)
 
 
-def _load(source: Path, scratch: Path, options: StartOptions, log: Log) -> Path:
+def _load(source: Path, scratch: Path, files: RedisFiles, options: StartOptions, log: Log) -> Path:
     """Returns a data directory inside `scratch` that has the data of `source`."""
     from kvcluster.admin.migration.private_node import build_directory
     from kvcluster.errors import KvError
@@ -197,13 +220,18 @@ def _load(source: Path, scratch: Path, options: StartOptions, log: Log) -> Path:
         ) from error
     for warning in loaded.warnings:
         log("warn", warning)
+    # A dump beside an append-only file may be newer than its base.
+    found = (file for path in files.foreign() for file in files.files_at(path))
+    used_memory = cache_size.read_used_memory(file for file in found if os.access(file, os.R_OK))
+    check_size(options, loaded.data_bytes, used_memory, _file_bytes(files))
     log("info", f"Loaded {format_count(loaded.keys, 'key')} in {time.monotonic() - started:.1f} s")
-    if 0 < options.maxmemory < loaded.data_bytes:
+    if 0 < options.quota < loaded.data_bytes:
         log(
             "warn",
             f"The loaded data takes {loaded.data_bytes:,} bytes, which exceeds maxmemory "
-            f"({options.maxmemory:,}). The node will evict keys or refuse writes, as "
-            "maxmemory-policy says. To keep all keys and accept writes, raise maxmemory",
+            f"({options.quota:,}). The node will evict keys or refuse writes, as "
+            "maxmemory-policy says. To keep all keys and accept writes, raise maxmemory to "
+            f"{cache_size.maxmemory_mib(loaded.data_bytes)}mb",
         )
     return loaded.path
 

@@ -34,6 +34,7 @@ from kvcluster.admin.migration.writer import (
     BatchWriter,
     Existing,
     ImportFailed,
+    ImportRecord,
 )
 from kvcluster.client.sync import Client
 
@@ -111,6 +112,7 @@ class RedisImport:
         with _one_snapshot(self._source, self._progress) as (start, file):
             self._require_same_history(start)
             report = self._load(file, keep_expired=False)
+        self._writer.require_room()
         self._writer.finish()
         return report
 
@@ -320,3 +322,22 @@ def _download(link: Link, file: IO[bytes], progress: Progress) -> None:
             progress("Receiving", file.tell(), size)
     except LinkLost as error:
         raise LinkLost(f"the snapshot ended at offset {file.tell()}: {error}") from error
+
+
+def finish_import(client: Client) -> ImportRecord | None:
+    """Ends the unfinished import, so that the cluster reclaims expired keys again.
+
+    Stop the importer first. The import cannot be resumed afterward. Returns its final record, or
+    None if there was no import.
+    """
+    writer = BatchWriter(client)
+    if record := writer.record():
+        writer.resume(record)
+        # Ending any other import gives it up, and a cache must then be able to evict again.
+        if Position.decode(record.position) and not record.error:
+            writer.require_room()
+        try:
+            writer.finish()
+        except ImportFailed as error:
+            raise ImportFailed("an importer is still writing. Stop it first") from error
+    return record

@@ -33,7 +33,8 @@ Versions: TypeAlias = dict[str, list[int]]
 """The size and the modification time of each file, by its path relative to Redis's directory."""
 
 RECORD = "IMPORTED"
-_LOADED = "loaded"  # See docs/internals/format.md.
+RESTORED_SIZE = "restored-size"
+_LOADED, _LOADED_AT = "loaded", "loaded-at"  # See docs/internals/format.md.
 
 
 def versions_of(directory: Path, paths: Iterable[Path]) -> Versions:
@@ -92,6 +93,17 @@ def write_record(data_dir: Path, target: Path, stale: Versions, *, needs_dump: b
     replace_file(data_dir / RECORD, json.dumps(record).encode())
 
 
+def write_load_time(data_dir: Path, loaded: Versions) -> None:
+    """Records a time by which kvstore tells a later dump of Redis from a copy of an earlier one.
+
+    A dump records whole seconds, so this waits for the end of the second in which Redis last wrote.
+    """
+    written_at = max(modified_ns for _, modified_ns in loaded.values()) / 1e9
+    seconds = int(min(written_at, time.time())) + 1
+    time.sleep(max(seconds - time.time(), 0))
+    replace_file(data_dir / _LOADED_AT, b"%d\n" % seconds)
+
+
 def complete(files: RedisFiles, options: StartOptions, log: Log) -> list[Path]:
     """Moves the recorded files aside. Returns the paths that are neither stale nor the node's."""
     if not (files.data_dir / RECORD).exists():
@@ -102,13 +114,18 @@ def complete(files: RedisFiles, options: StartOptions, log: Log) -> list[Path]:
     def is_stale(paths: list[Path]) -> bool:
         return bool(versions_of(files.directory, paths).items() <= record["files"].items())
 
-    if changed := [path for path in files.foreign() if not is_stale(files.foreign_files(path))]:
+    def find_changed() -> list[Path]:
+        return [path for path in files.foreign() if not is_stale(files.foreign_files(path))]
+
+    if changed := find_changed():
         return changed
     old = {file for path in files.foreign() for file in files.foreign_files(path)}
     if files.dump and files.dump.is_file() and is_stale([files.dump]):
         old.add(files.dump)  # It may equal the new dump of an interrupted attempt.
     dump = files.dump if options.dumps and record.get("needs_dump") else None
     with _new_dump(dump, files.data_dir) if dump else nullcontext() as new_dump:
+        if changed := find_changed():  # Redis may have saved while the dump was written.
+            return changed
         is_complete = _replace(
             files, sorted(old), target, new_dump, log, appendonly=options.appendonly
         )

@@ -12,7 +12,8 @@ from pathlib import Path
 from kvcluster import _core
 from kvcluster.admin.backup import open_backup
 from kvcluster.admin.encryption import prepend
-from kvcluster.admin.migration import handover
+from kvcluster.admin.migration import cache_size, handover
+from kvcluster.admin.migration.append_only import find_files
 from kvcluster.admin.migration.password_history import copy_password_history
 from kvcluster.admin.migration.private_node import LoadedDirectory, build_directory
 from kvcluster.admin.migration.redis_files import (
@@ -20,6 +21,7 @@ from kvcluster.admin.migration.redis_files import (
     LINK_NAME,
     MANIFEST,
     has_content,
+    replace_file,
     sync,
 )
 from kvcluster.admin.migration.snapshot import Progress
@@ -103,15 +105,33 @@ def restore_any(
                         copy.write(data)
     if min_revision or resume_ttls:
         raise ValueError("--min-revision and --resume-ttls need a backup, not a file of Redis")
-    users, settings = _read_users_and_settings(users_from)
+    users, settings = read_users_and_settings(users_from)
     loaded = build_directory(
         path, scratch, node, progress, torn_end=True, users=users, settings=settings
     )
+    _check_size(loaded, cache_size.read_used_memory(find_files(path)), settings)
     loaded.path.rename(data_dir)
     return loaded
 
 
-def _read_users_and_settings(old: Path | None) -> tuple[dict[bytes, bytes], dict[str, str]]:
+def _check_size(loaded: LoadedDirectory, used_memory: int, settings: dict[str, str]) -> None:
+    """Without a stored quota, this leaves the check to the next start, which has the arguments."""
+    size, policy = loaded.data_bytes, settings.get("maxmemory-policy", "")
+    if not settings.get("max-data-bytes"):
+        record = f"{size} {used_memory} {policy}"
+        replace_file(loaded.path / handover.RESTORED_SIZE, record.encode())
+        return
+    quota = int(settings["max-data-bytes"])
+    may_evict = cache_size.would_evict(size, quota, policy or "that of the arguments")
+    if may_evict and not cache_size.was_full(used_memory, quota):
+        raise ValueError(
+            f"the data takes {size:,} bytes, but the stored maxmemory is {quota:,}, so the node "
+            "could evict keys. Nothing was changed. Run `CONFIG SET maxmemory "
+            f"{cache_size.maxmemory_mib(size)}mb` on the node first, or add --discard-users"
+        )
+
+
+def read_users_and_settings(old: Path | None) -> tuple[dict[bytes, bytes], dict[str, str]]:
     if old is None or not any((old / name).exists() for name in ("identity", "CURRENT")):
         return {}, {}
     try:

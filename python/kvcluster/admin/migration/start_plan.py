@@ -10,6 +10,8 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Literal, NamedTuple, TypeAlias
 
+from kvcluster.admin.migration import cache_size
+from kvcluster.admin.migration.cache_size import MIB
 from kvcluster.admin.migration.redis_files import RedisFiles
 
 Note: TypeAlias = tuple[Literal["info", "warn"], str]
@@ -31,6 +33,8 @@ class StartOptions:
     dumps: bool = True  # Whether the node writes its dump after a load.
     aof_load_truncated: bool = True
     maxmemory: int = 0
+    quota: int = 0  # It is below `maxmemory` if the volume is too small for that.
+    policy: str = "noeviction"
     node: int = 1
     in_cluster: bool = False  # Whether the node has peers or joins a cluster.
     joins: bool = False  # Whether the node never forms a cluster. It cannot load files then.
@@ -101,6 +105,26 @@ def decide(files: RedisFiles, options: StartOptions, facts: Facts) -> Plan:
         stale = f"{source} may be stale. Redis ignores it, because appendonly is not yes"
         notes.append(("warn", stale))
     return Plan(source, notes)
+
+
+def check_size(options: StartOptions, data_bytes: int, used_memory: int, file_bytes: int) -> None:
+    """Raises `LoadFailed` if the node would evict keys that Redis had room for."""
+    evicts = cache_size.would_evict(data_bytes, options.quota, options.policy)
+    if not evicts or cache_size.was_full(used_memory, options.maxmemory):
+        return
+    needed = cache_size.maxmemory_mib(data_bytes)
+    # A file system keeps up to an eighth of a volume for itself.
+    volume = (cache_size.space_mib(needed * MIB) + file_bytes // MIB + 1) * 8 // 7
+    limit = (
+        "maxmemory is" if options.quota == options.maxmemory else "the volume limits maxmemory to"
+    )
+    raise LoadFailed(
+        f"{options.policy} would evict keys, because the data takes {data_bytes / MIB:.1f} MiB in "
+        f"this node, and {limit} {options.quota / MIB:.1f} MiB. No key was deleted, and Redis's "
+        f"files are unchanged.\nTo keep all keys, every node needs at least `--maxmemory "
+        f"{needed}mb`, and a volume of {volume} MiB plus the size of any unrelated files.\nTo "
+        "accept the eviction instead, start once with `--maxmemory-policy noeviction`"
+    )
 
 
 def _check_start_without_files(files: RedisFiles, options: StartOptions, facts: Facts) -> None:

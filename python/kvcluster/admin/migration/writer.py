@@ -5,6 +5,7 @@ that of its predecessor. Retries and failovers can therefore neither repeat nor 
 """
 
 from collections.abc import Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from functools import cached_property
 from typing import Literal, NamedTuple, TypeAlias
@@ -12,6 +13,7 @@ from typing import Literal, NamedTuple, TypeAlias
 import hiredis
 
 from kvcluster import _core
+from kvcluster.admin.migration import cache_size
 from kvcluster.client.replies import Reply, mapping, text
 from kvcluster.client.sync import Client
 from kvcluster.errors import CommandError, KvError, NoPermissionError
@@ -144,6 +146,18 @@ class BatchWriter:
             self.resume(record)
             batches = batches[positions.index(record.position) + 1 :]
 
+    def require_room(self) -> None:
+        """Fails if the end of the import, which suspends eviction, would evict keys."""
+        with suppress(NoPermissionError):
+            info = self._client.info("memory", "persistence")
+            size, quota, policy = info["data_bytes"], info["maxmemory"], info["maxmemory_policy"]
+            if cache_size.would_evict(size, quota, policy):
+                raise ImportFailed(
+                    f"the import was not ended, because {policy} would then evict keys. The data "
+                    f"takes {size:,} bytes, and maxmemory is {quota:,}. Within an hour, run "
+                    f"`CONFIG SET maxmemory {cache_size.maxmemory_mib(size)}mb`, and try again"
+                )
+
     def finish(self) -> None:
         """Ends this import."""
         self._call("FINISH", self.position)
@@ -171,22 +185,6 @@ class BatchWriter:
                 return result
             self.position = batch.position
         return None
-
-
-def finish_import(client: Client) -> ImportRecord | None:
-    """Ends the unfinished import, so that the cluster reclaims expired keys again.
-
-    Stop the importer first. The import cannot be resumed afterward. Returns its final record, or
-    None if there was no import.
-    """
-    writer = BatchWriter(client)
-    if record := writer.record():
-        writer.resume(record)
-        try:
-            writer.finish()
-        except ImportFailed as error:
-            raise ImportFailed("an importer is still writing. Stop it first") from error
-    return record
 
 
 def _explained(error: KvError) -> KvError:

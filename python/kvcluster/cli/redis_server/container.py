@@ -1,6 +1,8 @@
 """Lets the commands in a container find the node that `redis-server` has started there."""
 
+import fcntl
 import os
+import re
 from contextlib import suppress
 from pathlib import Path
 
@@ -12,14 +14,23 @@ DEFAULT_PORT = "6379"
 
 
 def in_image() -> bool:
-    return bool(os.environ.get("KVCLUSTER_IN_IMAGE"))
+    return os.environ.get("KVCLUSTER_IN_IMAGE", "").lower() in ("1", "yes", "true", "on")
+
+
+def node_id() -> int | None:
+    text = os.environ.get("KVSTORE_ID", "")
+    if text and not re.fullmatch(r"0*[1-9][0-9]{0,17}", text):
+        raise ValueError(f"KVSTORE_ID must be a positive integer, not {text!r}")
+    return int(text) if text else None
 
 
 def memory_file(secret: str) -> str:
     """Returns a path with `secret` that survives exec. No disk or other user ever sees it."""
-    descriptor = os.memfd_create("secret", 0)
+    descriptor = os.memfd_create("secret", os.MFD_ALLOW_SEALING)
     os.fchmod(descriptor, 0o600)
     os.write(descriptor, os.fsencode(secret))
+    # The seal tells readers that this is a value, to which the rules for files do not apply.
+    fcntl.fcntl(descriptor, fcntl.F_ADD_SEALS, fcntl.F_SEAL_WRITE)
     return f"/proc/self/fd/{descriptor}"
 
 

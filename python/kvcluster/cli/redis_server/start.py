@@ -16,8 +16,8 @@ from kvcluster.admin.migration.first_start import load_redis_files
 from kvcluster.admin.migration.redis_files import DATA_DIRECTORY, RedisFiles, is_own_dump
 from kvcluster.admin.migration.start_plan import LoadFailed, StartOptions
 from kvcluster.cli.escaping import printable
-from kvcluster.cli.redis_server import addresses, volume
-from kvcluster.cli.redis_server.container import in_image, memory_file
+from kvcluster.cli.redis_server import addresses, variables, volume
+from kvcluster.cli.redis_server.container import in_image, memory_file, node_id
 from kvcluster.cli.redis_server.listeners import (
     command_socket_flags,
     listener_flags,
@@ -53,12 +53,6 @@ _FILE_NAMES = {
     "appendfilename": "appendonly.aof",
     "appenddirname": "appendonlydir",
 }
-# The images of Bitnami and Redis Stack read these. The official images ignore them.
-_FOREIGN_VARIABLES = [
-    f"{server}_{name}"
-    for server in ("REDIS", "VALKEY")
-    for name in ("PASSWORD", "PASSWORD_FILE", "ARGS", "REPLICATION_MODE")
-] + ["REDIS_EXTRA_FLAGS"]
 
 
 def main(arguments: Sequence[str]) -> None:
@@ -96,7 +90,8 @@ def _start(arguments: Sequence[str]) -> None:
     if not is_persistent:
         _warn(
             "these settings turn Redis's persistence off, but this node writes all data to disk "
-            "and keeps it across restarts. Deleted values stay in its files for a while"
+            "and keeps it across restarts. Deleted values stay in its files for a while. To turn "
+            "off only the dumps, set KVSTORE_DUMP_INTERVAL_MS=never instead"
         )
     if _variable("DATA_DIR"):
         _log("warn", "ignoring KVSTORE_DATA_DIR. Set the directory with --dir")
@@ -129,9 +124,15 @@ def _start(arguments: Sequence[str]) -> None:
             f"run: chown -R {os.geteuid()} {directory}"
         )
     os.umask(0o077)
+    _check_variables(values, data_dir)
     # Any other dump is moved aside and keeps its space.
     reusable = [*temporary, dump.name] if is_own_dump(dump, data_dir) else temporary
-    flags |= _cache_flags(values, data_dir, [directory / name for name in reusable])
+    policy = values.get("maxmemory-policy") or _variable("MAXMEMORY_POLICY").lower() or "noeviction"
+    quota = maxmemory = _maxmemory(values, program)
+    if policy != "noeviction" and ("maxmemory" in values or not maxmemory):
+        usable = volume.usable_bytes(data_dir, [directory / name for name in reusable])
+        if quota := volume.fit_quota(maxmemory, usable, directory, _warn):
+            flags["max-data-bytes"] = str(quota)
     paths = RedisFiles(
         directory,
         data_dir,
@@ -141,10 +142,12 @@ def _start(arguments: Sequence[str]) -> None:
     )
     options = StartOptions(
         appendonly=values["appendonly"] == "yes" if "appendonly" in values else None,
-        dumps=is_persistent,
+        dumps=is_persistent and not _never_dumps(),
         aof_load_truncated=values.get("aof-load-truncated") != "no",
-        maxmemory=int(flags.get("max-data-bytes", 0)),
-        node=int(_variable("ID") or 1),
+        maxmemory=maxmemory,
+        quota=quota,
+        policy=policy,
+        node=node_id() or 1,
         in_cluster=_has_peers(),
         joins=bool(_variable("JOIN")),
     )
@@ -192,7 +195,7 @@ def _flags(values: dict[str, str]) -> dict[str, str]:
     flags = {
         flag: values[name] for name, (_, flag) in TRANSLATED.items() if flag and name in values
     }
-    if values.get("save") == "":
+    if values.get("save") == "" and not _never_dumps():
         flags["dump-interval-ms"] = "0"
     flags |= listener_flags(values, _variable)
     if int(flags.get("max-connections", 0)) > _MAX_CONNECTIONS:
@@ -206,39 +209,59 @@ def _flags(values: dict[str, str]) -> dict[str, str]:
     if has_wildcard and not _variable("ADVERTISE"):
         if _variable("PEER_SECRET_FILE"):  # A container's own host name does not last.
             raise ValueError("set KVSTORE_ADVERTISE to the name at which peers reach this node")
-        flags["advertise"] = socket.gethostname()
+        flags["advertise"] = re.sub(r"[^A-Za-z0-9._-]", "-", socket.gethostname())
     elif not _variable("ADVERTISE"):
         flags["advertise"] = addresses.advertised_host(flags["host"])
     return flags
 
 
-def _cache_flags(values: dict[str, str], data_dir: Path, files: list[Path]) -> dict[str, str]:
-    policy = values.get("maxmemory-policy") or _variable("MAXMEMORY_POLICY").lower()
-    if policy in ("", "noeviction") or ("maxmemory" not in values and _variable("MAX_DATA_BYTES")):
-        return {}
-    usable = volume.usable_bytes(data_dir, files)
-    quota = volume.fit_quota(int(values.get("maxmemory", 0)), usable, data_dir.parent, _warn)
-    return {"max-data-bytes": str(quota)} if quota else {}
+def _maxmemory(values: dict[str, str], program: Path) -> int:
+    if "maxmemory" in values or not (size := _variable("MAX_DATA_BYTES")):
+        return int(values.get("maxmemory", 0))
+    import subprocess  # Too slow for every start.
+
+    # The variable has the units of kvstore, which prints the number of bytes.
+    environment = {"KVSTORE_MAX_DATA_BYTES": size}
+    check = subprocess.run([program, "--check"], env=environment, capture_output=True, text=True)
+    if check.returncode != 0:
+        raise ValueError(check.stderr)
+    return int(found[1]) if (found := re.search(r"max-data-bytes = (\d+)", check.stdout)) else 0
+
+
+def _check_variables(values: dict[str, str], data_dir: Path) -> None:
+    """Raises ValueError if the node would be open although a variable names a password."""
+    names = variables.naming_passwords(os.environ)
+    is_decided = "requirepass" in values or _variable("REQUIREPASS_FILE")
+    if names and not is_decided and not _has_stored_password(data_dir):
+        raise ValueError(
+            f"the node would have no password, because it does not read {' or '.join(names)}. Pass "
+            "the password with --requirepass, or its file in KVSTORE_REQUIREPASS_FILE. To run "
+            "without a password, pass --requirepass ''"
+        )
+    for name in variables.naming_settings(os.environ):
+        _warn(f"ignoring {name}, as Redis's official image does. Pass settings as arguments")
+
+
+def _has_stored_password(data_dir: Path) -> bool:
+    """Returns whether ACL SETUSER has closed the default user. Refusing would then be an outage."""
+    from kvcluster.admin.migration.replacement import read_users_and_settings
+
+    try:
+        rules = read_users_and_settings(data_dir)[0].get(b"default", b"").split()
+    except ValueError:
+        return False
+    return any(rule == b"off" or rule.startswith(b"#") for rule in rules)
 
 
 def _secret_flags(password: str | None, host: str) -> dict[str, str]:
     flags = {}
-    has_password = bool(password or _variable("REQUIREPASS_FILE"))
     if password:
         flags["requirepass-file"] = memory_file(password)
-    elif not has_password:
+    elif not _variable("REQUIREPASS_FILE"):
         flags["allow-no-password"] = "yes"
     if all(map(addresses.is_loopback, addresses.hosts(host))) and not _variable("PEER_SECRET_FILE"):
         # On loopback, kvstore would admit peers without a secret. A random secret excludes them.
         flags["peer-secret-file"] = memory_file(os.urandom(32).hex())
-    for name in _FOREIGN_VARIABLES:
-        if os.environ.get(name) and not (has_password and "PASSWORD" in name):
-            advice = (
-                "Pass settings as arguments"
-                if has_password
-                else "NO PASSWORD IS SET. Use --requirepass"
-            )
-            _log("warn", f"ignoring {name}, as Redis's official image does. {advice}")
     return flags
 
 
@@ -262,6 +285,10 @@ def _hide_arguments() -> None:
 def _variable(name: str) -> str:
     value = os.environ.get(f"KVSTORE_{name}", "")
     return "" if value.startswith("tcp://") else value  # Kubernetes sets these for a Service.
+
+
+def _never_dumps() -> bool:
+    return _variable("DUMP_INTERVAL_MS") == "never"
 
 
 def _has_peers() -> bool:

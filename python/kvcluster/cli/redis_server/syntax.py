@@ -8,6 +8,8 @@ import re
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
+from kvcluster.text.files import without_byte_order_mark
+
 # A quote may open in the middle of a word, but it must close at the end of the word.
 _WORD = re.compile(
     rb"""\s*+ ([^ \t\r\n"']*+) (?: "((?:\\.|[^"\\])*+)" | '((?:\\'|[^'])*+)' )? (?=\s|\Z)""",
@@ -38,7 +40,8 @@ def split_words(line: bytes, place: str) -> list[str]:
 
 
 def parse_file(text: bytes, name: str) -> Iterator[Directive]:
-    for number, line in enumerate(text.split(b"\n"), 1):
+    # Unlike in Redis, a lone CR ends a line. A comment would otherwise hide the password after it.
+    for number, line in enumerate(without_byte_order_mark(text, name).splitlines(), 1):
         yield from _parse_line(line, f"{name}, line {number}")
 
 

@@ -5,13 +5,12 @@ from collections.abc import Callable, Iterable
 from contextlib import suppress
 from pathlib import Path
 
-_MIB = 2**20
-# The defaults of --min-free-disk-bytes and --wal-segment-bytes.
-_RESERVED_BYTES = (64 + 64) * _MIB
-# A value of 1.4 kB can have a page to itself, so the checkpoint file takes up to 3 times the data.
-# The disk budget (cpp/node/quota.cpp) needs 3.125 times that file and a margin, which makes 10. A
-# dump and its successor take 2 more, and so do the checkpoints in progress.
-_DISK_BYTES_PER_DATA_BYTE = 14
+from kvcluster.admin.migration.cache_size import (
+    DISK_BYTES_PER_DATA_BYTE,
+    MIB,
+    RESERVED_BYTES,
+    space_mib,
+)
 
 
 def usable_bytes(data_dir: Path, other_files: Iterable[Path]) -> int:
@@ -29,7 +28,7 @@ def usable_bytes(data_dir: Path, other_files: Iterable[Path]) -> int:
         earlier = int(record.read_text())
         if data_dir.exists() and usable <= earlier <= volume.f_blocks * volume.f_frsize:
             return earlier
-    if usable >= _RESERVED_BYTES:
+    if usable >= RESERVED_BYTES:
         with suppress(OSError):
             record.unlink(missing_ok=True)  # It may be a link, or belong to another user.
             with record.open("x") as file:
@@ -39,19 +38,19 @@ def usable_bytes(data_dir: Path, other_files: Iterable[Path]) -> int:
 
 def fit_quota(maxmemory: int, usable: int, directory: Path, warn: Callable[[str], None]) -> int:
     """Returns the quota for an evicting policy. Raises ValueError if no data fits."""
-    fitting_mib = (usable - _RESERVED_BYTES) // _DISK_BYTES_PER_DATA_BYTE // _MIB
-    space = f"{directory} has {usable // _MIB:,} MiB for this node"
+    fitting_mib = (usable - RESERVED_BYTES) // DISK_BYTES_PER_DATA_BYTE // MIB
+    space = f"{directory} has {usable // MIB:,} MiB for this node"
     if maxmemory == 0:  # Redis evicts nothing either, so the keys may not be expendable.
         advice = f"set maxmemory to at most {fitting_mib}mb" if fitting_mib > 0 else "add space"
         warn(f"maxmemory is not set, so no key is evicted. {space}. For a cache, {advice}")
         return 0
-    if maxmemory <= fitting_mib * _MIB:
+    if maxmemory <= fitting_mib * MIB:
         return maxmemory
-    needed_mib = _RESERVED_BYTES // _MIB + _DISK_BYTES_PER_DATA_BYTE * -(-maxmemory // _MIB)
+    needed_mib = space_mib(maxmemory)
     problem = f"{space}, but maxmemory needs {needed_mib:,} MiB. Free space or enlarge the volume"
     if fitting_mib <= 0:
         raise ValueError(f"the volume is too small for a cache. {problem}")
     warn(
         f"maxmemory is reduced to {fitting_mib}mb, unless CONFIG SET has stored a value. {problem}"
     )
-    return fitting_mib * _MIB
+    return fitting_mib * MIB

@@ -113,7 +113,7 @@ def interact(shell: Shell, session: PromptSession[str]) -> None:
 def run_lines(shell: Shell, lines: Iterable[str]) -> bool:
     """Runs a script and returns whether every line succeeded. `#` starts a comment line."""
     if isinstance(lines, TextIOWrapper):
-        lines.reconfigure(errors="surrogateescape")  # Values may be binary.
+        lines.reconfigure(encoding="utf-8-sig", errors="surrogateescape")  # Values may be binary.
     succeeded = True
     for line in lines:
         if line.lstrip().startswith("#"):

@@ -6,6 +6,7 @@ object or array is one word without quotes: `SET person {"name": "Ada"}`.
 
 import json
 import re
+import string
 from contextlib import suppress
 from typing import NamedTuple
 
@@ -14,7 +15,7 @@ _ESCAPE = re.compile(rb"\\(?:x([0-9a-fA-F]{2})|(.))", re.DOTALL)
 _WORD = re.compile(
     r"""(?=\S) (?P<bare>[^\s"']*)
     (?: (?P<open>["']) (?P<quoted> (?<=")(?:\\.|[^"])* | (?:\\'|[^'])* ) (?P<close>["'])? )?""",
-    re.DOTALL | re.VERBOSE,
+    re.ASCII | re.DOTALL | re.VERBOSE,  # A no-break space is part of a word.
 )
 
 
@@ -72,7 +73,7 @@ def _unescape(match: re.Match[bytes]) -> bytes:
 
 
 def _ends_word(line: str, position: int) -> bool:
-    return position == len(line) or line[position].isspace()
+    return position == len(line) or line[position] in string.whitespace
 
 
 def _encode(text: str) -> bytes:

@@ -17,7 +17,7 @@ from typing import Self
 from redis.exceptions import LockNotOwnedError
 
 from kvcluster.asyncio import Client
-from kvcluster.errors import KvError
+from kvcluster.errors import KvError, ReplyLost
 from kvcluster.recipes.asyncio.waiting import acquire_on_change, on_failure
 
 # The holder relies on only this fraction of its lease, to allow for clock drift.
@@ -82,7 +82,7 @@ class Lock:
         if lease.releasing:
             raise NotHeld(f"{self._key} may have been released; call release() again")
         key = self._lease_key(lease.token)
-        if not await self._client.put(key, "", ttl=self._ttl, if_present=True):
+        if not await self._put_lease(key, if_present=True):
             self._discard(lease)
             self._lost = lease
             with suppress(KvError):  # The lock is already free.
@@ -112,6 +112,12 @@ class Lock:
         if lost and isinstance(error, Exception | None) and not isinstance(error, NotHeld):
             raise self._expired(lost)
 
+    async def _put_lease(self, key: str, *, if_present: bool = False) -> bool:
+        try:
+            return bool(await self._client.put(key, "", ttl=self._ttl, if_present=if_present))
+        except ReplyLost:  # The lease has expired before the reply.
+            return False
+
     async def _read(self) -> tuple[str | None, int]:
         """Returns the token of the holder, if its lease exists, and the holder key's revision."""
         record = await self._client.get_versioned(self._key)
@@ -129,7 +135,8 @@ class Lock:
         token = f"{self._holder}/{secrets.token_hex(16)}"
         key, sent_at = self._lease_key(token), time.monotonic()
         async with on_failure(lambda: self._abandon(token)):
-            await self._client.put(key, "", ttl=self._ttl)
+            if not await self._put_lease(key):
+                return None
             fence = await self._client.cas(self._key, token, revision=revision)
         if fence is None:
             await self._client.delete(key)

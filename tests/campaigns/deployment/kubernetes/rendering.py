@@ -74,6 +74,23 @@ def render_conventional_values(release: Release) -> None:
     assert "KVSTORE_CLUSTER_ENABLED" in release.render("clusterEnabled=true")
 
 
+def render_unquoted_values(release: Release) -> None:
+    settings = {
+        "log-level: off": ["--log-level=off"],
+        "tls-auth-clients: no": ["--tls-auth-clients=no"],
+        "max-data-bytes: 10000000000": ["--max-data-bytes=10000000000"],
+        "eviction-databases: [1, 2]": ["--eviction-databases=1,2"],
+        'notify-keyspace-events: ""': ["--notify-keyspace-events", ""],
+        "log-file: null": [],
+    }
+    release.kube.shell(f"echo 'settings: {{{', '.join(settings)}}}' >unquoted.yaml")
+    manifests = yaml.safe_load_all(release.render("tls.enabled=false", "-f=unquoted.yaml"))
+    (members,) = (resource for resource in manifests if resource["kind"] == "StatefulSet")
+    arguments = _pod_template(members)["spec"]["containers"][0]["args"]
+    given = [word for word in arguments if not re.search("-ms=|log-format", word)]
+    assert given == [word for _, words in sorted(settings.items()) for word in words]
+
+
 def render_storage_class(release: Release) -> None:
     both = "global.defaultStorageClass=a,global.storageClass=b"
     for values, expected in {
@@ -148,9 +165,13 @@ def reject_mistakes(release: Release) -> None:
         "members=4": "members",
         "createSecrets=false": "needs auth.existingSecret",
         "member=3": "member",
+        "backup.keep=6m": "keep",
+        "archive.every=5sec": "every",
+        "settings.unixsocketperm=432": "unixsocketperm",
         "backup.url=s3://b,backup.claim=b": "not both",
         "archive.url=s3://b,archive.claim=b": "not both",
         "image.digest=latest": "digest",
+        "proxy.enabled=true,proxy.image=kvcluster:0.6.0": "Set proxy.image",
         f"image.digest={DIGEST},archive.url=s3://b": "also set image.remoteDigest",
         "serviceAccount.annotations.role=a": "needs serviceAccount.create",
         "tls.existingSecret=a,tls.extraNames={b}": "only to generated certificates",

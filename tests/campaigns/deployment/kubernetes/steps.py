@@ -15,7 +15,7 @@ from tests.campaigns.deployment.kubernetes.release import (
     eventually,
     old_chart,
 )
-from tests.campaigns.deployment.old_artifacts import NEW_LEVEL, OLD_IMAGE, OLD_LEVEL
+from tests.campaigns.deployment.old_artifacts import NEW_LEVEL, OLD_LEVEL
 from tests.campaigns.upgrade.old_release import LAST_RELEASE
 from tests.harness import VERSION, CommandError
 
@@ -89,11 +89,9 @@ def upgrade_from_old_chart(release: Release) -> None:
     kube = release.kube
     old, new = (Release(kube, "kvcluster-old", chart) for chart in (old_chart(), CHART))
     kube.create("PersistentVolumeClaim", "old", CLAIM)
-    # Like a digest, this tag does not reveal that the proxies' image is old.
-    kube.tag_image(OLD_IMAGE, OLD_IMAGE.replace(LAST_RELEASE.version, "stable"))
     old.install(
-        "image.tag=stable,proxy.enabled=true,service.type=NodePort,settings.request-timeout-ms=5000,"
-        "archive.claim=old,archive.every=1s,backup.claim=old"
+        f"image.tag={LAST_RELEASE.version},proxy.enabled=true,service.type=NodePort,"
+        "settings.request-timeout-ms=5000,archive.claim=old,archive.every=1s,backup.claim=old"
     )
     old.wait_until_healthy(3)
     old.exec("kv_client put version old")
@@ -347,6 +345,7 @@ STEPS = (
     rendering.render_labels_and_affinity,
     rendering.render_twice,
     rendering.render_conventional_values,
+    rendering.render_unquoted_values,
     rendering.render_storage_class,
     rendering.render_proxy,
     rendering.render_proxy_alerts,

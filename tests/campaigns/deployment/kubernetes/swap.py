@@ -62,5 +62,7 @@ def swap_deployment(release: Release) -> None:
     assert not _warnings(kube, "recreated")
 
     _swap(kube, "rolled", "RollingUpdate")
-    eventually(lambda: "redis_files_changed" in _warnings(kube, "rolled"), "the warning")
+    # The next start is refused, and so ends before it can serve.
+    refusal = "is not the dump that this node wrote last"
+    eventually(lambda: refusal in kube.shell("kubectl logs deploy/rolled || true"), "the refusal")
     kube.shell("kubectl delete deploy,pvc recreated rolled")

@@ -141,5 +141,49 @@ TEST_F(FirstPassword, NamesEarlierUsersAndSettingsUntilTheyAreChecked) {
   EXPECT_THAT(status(), Not(HasSubstr("first_password")));
 }
 
+class StartWithFirstPassword : public ClientsTest {
+ protected:
+  StartWithFirstPassword() { call("ACL SETUSER dev on >dev +@all;ACL SETUSER spy on nopass"); }
+
+  void start() {
+    options.password = "secret";
+    view.node_status.core.last_log.index = state.applied();
+    clients.passwords().open(
+        {}, [this](const PasswordHashes& hashes) { saved = hashes; }, /*was_open=*/true);
+  }
+  [[nodiscard]] bool is_on(const char* user) const { return state.users()->at(user).enabled; }
+
+  PasswordHashes saved;
+};
+
+TEST_F(StartWithFirstPassword, TurnsEarlierUsersOff) {
+  start();
+  run();
+  EXPECT_FALSE(is_on("dev"));
+  EXPECT_FALSE(is_on("spy"));
+  EXPECT_THAT(log, ::testing::Contains(::testing::HasSubstr(R"(off the users "dev", "spy")")));
+  EXPECT_EQ(saved, PasswordHashes{password_hash("secret")});
+  EXPECT_EQ(call("AUTH secret;ACL SETUSER dev on;AUTH dev dev"), "OK OK OK");
+}
+
+TEST_F(StartWithFirstPassword, RefusesThemAndRecordsNothingUntilTheyAreOff) {
+  holds_requests = true;
+  start();
+  run();
+  EXPECT_TRUE(is_on("dev"));
+  EXPECT_FALSE(clients.access().check_password("dev", "dev"));
+  EXPECT_TRUE(clients.access().check_password("default", "secret"));
+  EXPECT_TRUE(saved.empty());
+}
+
+TEST_F(StartWithFirstPassword, KeepsUsersIfTheDefaultUserWasClosed) {
+  call("ACL SETUSER default >secret");
+  start();
+  EXPECT_TRUE(clients.access().check_password("dev", "dev"));
+  run();
+  EXPECT_TRUE(is_on("dev"));
+  EXPECT_FALSE(saved.empty());
+}
+
 }  // namespace
 }  // namespace kvcluster::frontend

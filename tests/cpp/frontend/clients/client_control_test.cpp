@@ -105,13 +105,6 @@ TEST_F(ClientControl, ListAndKillIncludeTheAnswersOfPeers) {
   EXPECT_EQ(call_with_answer("CLIENT KILL b:1", std::nullopt), "-ERR No such client");
 }
 
-TEST_F(ClientControl, PeersAreNotAskedWhatTheirLevelLacks) {
-  connect_peer();
-  EXPECT_EQ(call_with_answer("SLOWLOG LEN", kv::Reply::integer(2)), "2");
-  state.set_level(kFirstLevel);
-  EXPECT_EQ(call("SLOWLOG LEN"), "0");
-}
-
 TEST_F(ClientControl, QueriesOfPeersAreValidated) {
   connect_peer();
   const TestClient& client = connect();

@@ -20,7 +20,7 @@ class ClientLimits : public ClientsTest {
     call(client, "PING");
   }
   // Leaves requests of a closed connection that exceed the memory for all clients.
-  void abandon_requests() {
+  void orphan_requests() {
     options.memory_bytes = 1U << 20U;
     holds_requests = true;
     call(large_write + ";" + large_write + ";" + large_write);
@@ -117,19 +117,19 @@ TEST_F(ClientLimits, NewIdleTimeoutAppliesToOpenConnections) {
 }
 
 TEST_F(ClientLimits, RequestsOfClosedConnectionsDelayOnlyLargeRequests) {
-  abandon_requests();
+  orphan_requests();
   EXPECT_EQ(call("PING"), "PONG");
   connect_with(large_write);
   advance(milliseconds(10));
   EXPECT_EQ(held.size(), 3U);
   complete(Outcome::kReplied);
   advance(milliseconds(10));
-  EXPECT_EQ(held.size(), 3U) << "two abandoned requests and the new one";
+  EXPECT_EQ(held.size(), 3U) << "two orphaned requests and the new one";
 }
 
 TEST_F(ClientLimits, ParkedCommandOfAClosedConnectionUsesNoMemory) {
   call("BLPOP k 0");
-  EXPECT_EQ(clients.parts().abandoned_request_bytes, 0U);
+  EXPECT_EQ(clients.parts().orphaned_request_bytes, 0U);
 }
 
 TEST_F(ClientLimits, PipelinesSlowDownWhileMemoryIsShort) {

@@ -43,6 +43,83 @@ TEST_F(Outage, UnreadInputRunsUnlessItsClientHasHungUp) {
   EXPECT_TRUE(has_reported_a_drop());
 }
 
+TEST_F(Outage, RetransmittedInputWaitsForItsHangUp) {
+  TestClient& gone = connect();
+  TestClient& waiting = connect();
+  gone.round_trip = waiting.round_trip = milliseconds(20);
+  pause();
+  run();
+  send(gone, "APPEND k a");
+  send(waiting, "APPEND k b");
+  run();
+  advance(milliseconds(20));
+  EXPECT_EQ(call("GET k"), "nil");
+  gone.has_hung_up = true;
+  advance(milliseconds(30));
+  EXPECT_EQ(call("GET k"), "b");
+  EXPECT_TRUE(has_reported_a_drop());
+  EXPECT_EQ(call(waiting, "APPEND k c"), "1 2") << "only the first input waits";
+}
+
+TEST_F(Outage, WaitForTheHangUpBeginsOnceTheWriteIsComplete) {
+  TestClient& gone = connect();
+  gone.round_trip = milliseconds(1);
+  pause();
+  gone.input = "APPEND k ";
+  gone.is_input_due = true;
+  run();
+  advance(milliseconds(100));
+  send(gone, "a");
+  run();
+  gone.has_hung_up = true;
+  advance(milliseconds(20));
+  EXPECT_EQ(call("GET k"), "nil");
+}
+
+TEST_F(Outage, WriteAfterAnAnsweredReadDoesNotWait) {
+  TestClient& client = connect();
+  client.round_trip = milliseconds(20);
+  pause();
+  EXPECT_EQ(call(client, "GET k"), "nil");
+  EXPECT_EQ(call(client, "SET k v"), "OK");
+}
+
+TEST_F(Outage, WriteDoesNotWaitAfterTheFailureOfAnotherNode) {
+  TestClient& client = connect();
+  client.round_trip = milliseconds(20);
+  view.service_state = replica::ServiceState({}, view.time);
+  view.service_state.on_majority_heard(view.time);
+  advance(milliseconds(100));
+  call(client, "PING");
+  view.has_contact = false;
+  for (int i = 0; i < 10; ++i) {
+    advance(milliseconds(100));
+    view.service_state.on_majority_heard(view.time);
+    view.service_state.check(view.time);
+  }
+  view.has_contact = true;
+  ASSERT_TRUE(view.service().is_overdue(view.time - seconds(1)));
+  EXPECT_EQ(call(client, "SET k v"), "OK");
+}
+
+TEST_F(Outage, InputWaitsAtMost200MsAndOnlyForTwoMinutes) {
+  TestClient& distant = connect();
+  TestClient& idle = connect();
+  distant.round_trip = idle.round_trip = seconds(1);
+  pause();
+  run();
+  send(distant, "SET k a");
+  run();
+  advance(milliseconds(200));
+  EXPECT_EQ(call("GET k"), "a");
+  for (int i = 0; i < 1210; ++i) {
+    advance(milliseconds(100));
+    static_cast<void>(view.service());  // records the contact
+    view.service_state.check(view.time);
+  }
+  EXPECT_EQ(call(idle, "SET k b"), "OK");
+}
+
 TEST_F(Outage, HangUpInTheAcceptQueueCountsOnlyIfItIsOld) {
   pause();
   advance(milliseconds(100));
@@ -202,6 +279,17 @@ TEST_F(Outage, PopThatOutlastsTheGraceOfAStoppingNodeIsReturned) {
   release();
   advance(PopLedger::kConfirmDelay);
   EXPECT_EQ(replies(worker), "");
+  EXPECT_EQ(call("LRANGE jobs 0 -1"), "[x]");
+}
+
+TEST_F(Outage, StoppingNodeThatWasPausedReturnsTheJobThatItHasDelivered) {
+  call("RPUSH jobs x");
+  TestClient& worker = connect();
+  EXPECT_EQ(call(worker, "BLPOP jobs 0"), "[jobs x]");
+  EXPECT_TRUE(clients.stop_reading());
+  view.time += seconds(3);
+  EXPECT_FALSE(clients.stop_reading());
+  advance(PopLedger::kConfirmDelay);
   EXPECT_EQ(call("LRANGE jobs 0 -1"), "[x]");
 }
 

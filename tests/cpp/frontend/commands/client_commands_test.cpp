@@ -18,7 +18,7 @@ TEST_F(FrontendTest, ClientInfoShowsMultiAndPendingReplies) {
 }
 
 TEST_F(FrontendTest, ClientInfoShowsTrackingAndBlocking) {
-  const replica::ChangeRing ring(1U << 12U);
+  const node::ChangeRing ring(1U << 12U);
   view.ring = &ring;
   send_bytes("CLIENT TRACKING ON BCAST REDIRECT 1\r\nXREAD BLOCK 0 STREAMS room 0\r\n");
   EXPECT_THAT(parts().registry.describe(1), HasSubstr(" flags=btB "));

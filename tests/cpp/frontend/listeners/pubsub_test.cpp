@@ -19,6 +19,35 @@ TEST_F(PubSub, UnsubscribeConfirmsEveryChannel) {
   EXPECT_EQ(call(client, "UNSUBSCRIBE; PUBSUB CHANNELS"), "[unsubscribe nil 0] [other]");
 }
 
+TEST_F(PubSub, SubscriptionCommandsThatArriveTogetherShareOneWait) {
+  TestClient& client = connect_with("SUBSCRIBE a b; PSUBSCRIBE p*; SSUBSCRIBE s");
+  holds_requests = true;
+  EXPECT_EQ(call(client, "UNSUBSCRIBE a; PUNSUBSCRIBE; SUBSCRIBE c; SUNSUBSCRIBE"), "");
+  publish("p1", "m");
+  release_one();
+  EXPECT_THAT(replies(client), EndsWith("[pmessage p* p1 m] [unsubscribe a 2] [punsubscribe p* 1] "
+                                        "[subscribe c 2] [sunsubscribe s 0]"));
+  EXPECT_TRUE(held.empty());
+}
+
+TEST_F(PubSub, UnsubscribeDoesNotShareAWaitThatBeganBeforeItArrived) {
+  TestClient& client = connect_with("SUBSCRIBE a b");
+  holds_requests = true;
+  EXPECT_EQ(call(client, "UNSUBSCRIBE a"), "");
+  EXPECT_EQ(call(client, "UNSUBSCRIBE b"), "");
+  release_one();
+  EXPECT_EQ(replies(client), "[unsubscribe a 1]");
+  publish("b", "m");
+  release_one();
+  EXPECT_EQ(replies(client), "[message b m] [unsubscribe b 0]");
+}
+
+TEST_F(PubSub, UnsubscribeWaitsAgainAfterAWriteOfItsConnection) {
+  TestClient& client = connect_with("HELLO 3; SUBSCRIBE a b");
+  EXPECT_THAT(call(client, "UNSUBSCRIBE a; PUBLISH b m; UNSUBSCRIBE b"),
+              ::testing::ContainsRegex("message b m.*unsubscribe b 0"));
+}
+
 TEST_F(PubSub, Resp2SubscriberRunsOnlyAFewCommands) {
   TestClient& client = connect_with("SUBSCRIBE c");
   EXPECT_THAT(call(client, "GET k"), StartsWith("-ERR Can't execute 'get': only"));

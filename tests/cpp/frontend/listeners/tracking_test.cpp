@@ -58,7 +58,7 @@ class FrontendTracking : public FrontendTest {
     return push;
   }
 
-  replica::ChangeRing ring{1U << 12U};
+  node::ChangeRing ring{1U << 12U};
 };
 
 constexpr BytesView kInvalidateAll = ">2\r\n$10\r\ninvalidate\r\n_\r\n";

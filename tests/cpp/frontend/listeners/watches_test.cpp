@@ -24,7 +24,7 @@ class FrontendWatches : public FrontendTest {
     return received();
   }
 
-  replica::ChangeRing ring{1U << 20U};
+  node::ChangeRing ring{1U << 20U};
   bool caught_up = false;
 };
 

@@ -55,6 +55,68 @@ TEST_F(HealthTest, FullDiskAdvisesDeletingKeysOnlyIfTheyTakeTheMissingSpace) {
   EXPECT_EQ(warning("disk_nearly_full"), "");
 }
 
+TEST_F(HealthTest, FullDiskOfAFollowerIsCriticalOnlyWhileTheLeaderRefusesWrites) {
+  view.set_leader(2);
+  view.node_status.storage.required_disk_bytes = 72U << 20U;
+  view.node_status.storage.quota_exceeded = true;
+  EXPECT_TRUE(compare("disk_nearly_full").starts_with("The disk of node 1 is too full"));
+  EXPECT_EQ(warning("disks_full"), "");
+  peer.node_status.storage.quota_exceeded = true;
+  EXPECT_TRUE(compare("disk_nearly_full").starts_with("Critical: "));
+  EXPECT_TRUE(warning("disks_full").starts_with("Critical: "));
+}
+
+TEST_F(HealthTest, QuotaOfAFollowerIsCriticalOnlyIfTheLeaderSharesIt) {
+  view.set_leader(2);
+  view.node_options.max_data_bytes = 1000;
+  view.node_status.storage.data_bytes = view.node_status.storage.max_data_bytes = 1000;
+  EXPECT_TRUE(compare("quota_nearly_full").starts_with("The data takes more"));
+  peer.node_options.max_data_bytes = 1000;
+  EXPECT_TRUE(compare("quota_nearly_full").starts_with("Critical: "));
+}
+
+void wait_at(replica::Stall& stall, Index reached, int from_second, int to_second) {
+  for (int second = from_second; second <= to_second; ++second)
+    stall.observe(Instant(std::chrono::seconds(second)), reached, /*is_waiting=*/true);
+}
+
+TEST_F(HealthTest, LogThatDoesNotCommitIsCriticalAfterTenSeconds) {
+  view.node_status.core.last_log.index = view.node_status.core.commit_index.next();
+  wait_at(view.service_state.commit_stall, Index(7), 0, 9);
+  EXPECT_EQ(warning("cannot_commit"), "");
+  wait_at(view.service_state.commit_stall, Index(7), 10, 10);
+  EXPECT_EQ(warning("cannot_commit"),
+            "Critical: No write has been committed for over 10 s. Node 1 is waiting for a majority "
+            "to sync its log.");
+  wait_at(view.service_state.commit_stall, Index(8), 11, 11);
+  EXPECT_EQ(warning("cannot_commit"), "");
+}
+
+TEST_F(HealthTest, FollowerRepeatsTheStallOfItsLeaderAndNotItsOwn) {
+  view.set_leader(2);
+  wait_at(view.service_state.commit_stall, Index(7), 0, 10);
+  EXPECT_EQ(compare("cannot_commit"), "");
+  wait_at(peer.service_state.commit_stall, Index(7), 0, 10);
+  EXPECT_TRUE(compare("cannot_commit").starts_with("Critical: "));
+}
+
+TEST_F(HealthTest, IdleTimeAndPausesAreNoStallOfTheDisk) {
+  replica::Stall& stall = view.service_state.sync_stall;
+  for (int second = 0; second < 60; ++second)
+    stall.observe(Instant(std::chrono::seconds(second)), Index(7), /*is_waiting=*/false);
+  wait_at(stall, Index(7), 60, 60);
+  wait_at(stall, Index(7), 120, 128);
+  EXPECT_EQ(warning("disk_stalled"), "");
+  wait_at(stall, Index(7), 129, 129);
+  EXPECT_EQ(warning("disk_stalled"), "The disk of node 1 has completed no sync for over 10 s.");
+}
+
+TEST_F(HealthTest, UndecidedDifferenceFromTheLeaderIsCritical) {
+  EXPECT_EQ(warning("checksums_differ"), "");
+  view.node_status.hash_status.differs_from_leader = true;
+  EXPECT_TRUE(warning("checksums_differ").starts_with("Critical: Node 1 and its leader"));
+}
+
 TEST_F(HealthTest, QuotaWarnsFromEightyPercent) {
   StorageStatus& storage = view.node_status.storage;
   storage.max_data_bytes = 1000;
@@ -121,6 +183,20 @@ TEST_F(HealthTest, StatusIncludesTheWarningsOfPeers) {
   expect("KV.STATUS",
          "... [id :2 ... warnings [node_not_ready [severity critical ...] "
          "dump_failed [severity warning ... disk full...");
+}
+
+TEST_F(HealthTest, ReportHasAFixedEncoding) {
+  using std::string_literals::operator""s;
+  receive_report(2, "\0\1s\1v\1\1w\1x\2\1c\1y\3\0\24\1\0\0\0\2\0\0\0\3\0\0\0\4\0\0\0\5\0\0\0"s);
+  const MemberReport report = peer_report(parts(), NodeId(2)).value_or(MemberReport{});
+  EXPECT_EQ(report.settings, (SettingValues{{"s", "v"}}));
+  EXPECT_EQ(report.problems.at("w").text, "x");
+  EXPECT_FALSE(report.problems.at("w").is_critical);
+  EXPECT_TRUE(report.problems.at("c").is_critical);
+  const Delays& delays = report.delays;
+  EXPECT_EQ(
+      (std::array{delays.sync, delays.command, delays.cold_read, delays.runnable, delays.running}),
+      (std::array{Duration(1), Duration(2), Duration(3), Duration(4), Duration(5)}));
 }
 
 TEST_F(HealthTest, TruncatedReportAndUnknownItemsAreIgnored) {

@@ -239,6 +239,97 @@ TEST(ScanAnchors, EvictsOldestTombstones) {
   }
 }
 
+class ScanTombstones : public testing::Test {
+ protected:
+  static constexpr WallMillis kPeriod = ScanAnchors::kSweepPeriodMs;
+
+  static void set_and_delete(Machine& target, const std::string& prefix) {
+    for (int i = 0; i < 500; ++i) {
+      target.run({"SET", prefix + std::to_string(i), "v"});
+      target.run({"DEL", prefix + std::to_string(i)});
+    }
+  }
+  // Advances the clock, and applies the purge entries that a leader would propose meanwhile.
+  static void wait(Machine& target, WallMillis duration) {
+    const WallMillis end = target.clock_ms + duration;
+    const auto due = [&] { return target.state.expiry_deadline(end).value_or(kNoDeadline); };
+    while (due() <= end) target.advance_time(due() - std::min(due(), target.clock_ms));
+    target.clock_ms = end;
+  }
+  static int records_with(const Machine& target, BytesView name) {
+    int count = 0;
+    for (const SpaceSpec& spec : kSpaces) {
+      target.table.scan(spec.space, {}, [&](BytesView key, BytesView value) {
+        count += key.contains(name) || value.contains(name) ? 1 : 0;
+        return true;
+      });
+    }
+    return count;
+  }
+
+  Machine machine;
+};
+
+TEST_F(ScanTombstones, LastForOneOrTwoPeriods) {
+  for (int round = 0; round < 2; ++round) {
+    set_and_delete(machine, "early");
+    wait(machine, kPeriod - 1);
+    set_and_delete(machine, "late");
+    const int late = records_with(machine, "late");
+    EXPECT_GT(late, 0);
+    wait(machine, kPeriod);
+    EXPECT_EQ(records_with(machine, "late"), late);
+    wait(machine, 1);
+    EXPECT_EQ(records_with(machine, "early") + records_with(machine, "late"), 0);
+    EXPECT_EQ(machine.state.expiry_deadline(kNoDeadline), std::nullopt);
+  }
+}
+
+TEST_F(ScanTombstones, AreRenewedByAnotherDeletion) {
+  set_and_delete(machine, "lock");
+  const int count = records_with(machine, "lock");
+  wait(machine, 2 * kPeriod - 1);
+  set_and_delete(machine, "lock");
+  wait(machine, kPeriod);
+  EXPECT_EQ(records_with(machine, "lock"), count);
+}
+
+TEST_F(ScanTombstones, FlushDropsOnlyThoseOfItsDatabases) {
+  for (const std::size_t keys :
+       {std::size_t{0}, std::size_t{500}, Keyspace::kSmallFlushRecords + 1}) {
+    machine.database = 1;
+    machine.run({"SET", "kept", "v"});
+    set_and_delete(machine, "other");
+    const int others = records_with(machine, "other");
+    machine.database = 0;
+    set_and_delete(machine, "gone");
+    for (std::size_t i = 0; i < keys; ++i) machine.run({"SET", fmt::format("gone:{}", i), "v"});
+    machine.run({"FLUSHDB"});
+    wait(machine, 0);
+    EXPECT_EQ(records_with(machine, "gone"), 0) << keys;
+    EXPECT_EQ(records_with(machine, "other"), others) << keys;
+    machine.run({"FLUSHALL"});
+    wait(machine, 0);
+    EXPECT_EQ(records_with(machine, "other"), 0) << keys;
+  }
+}
+
+TEST_F(ScanTombstones, OfAnEarlierLevelGoAfterTheRaiseAndARestart) {
+  Machine old(kFifthLevel);
+  set_and_delete(old, "name");
+  old.run({"FLUSHALL"});
+  wait(old, 3 * kPeriod);
+  EXPECT_GT(records_with(old, "name"), 0);
+  old.state.set_level(kSixthLevel);
+  for (int restart = 0; restart < 4; ++restart) {
+    Bytes meta;
+    old.state.encode_meta(meta);
+    ASSERT_TRUE(old.state.restore(meta));
+    wait(old, kPeriod / 4);
+  }
+  EXPECT_EQ(records_with(old, "name"), 0);
+}
+
 // Records which keys are read.
 class ReadTrackingTable final : public MapTable {
  public:

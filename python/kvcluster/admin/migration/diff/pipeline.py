@@ -9,7 +9,7 @@ import redis
 
 from kvcluster.admin.tls_connection import TlsConnection
 from kvcluster.client.cluster import split_options, split_url
-from kvcluster.client.directory import Address, parse_address
+from kvcluster.client.directory import Address, format_address, parse_address
 from kvcluster.client.unix_socket import with_unix_sockets
 from kvcluster.errors import Unavailable
 
@@ -59,7 +59,7 @@ class Server:
         options["connection_class"] = with_unix_sockets(base)
         self.db: int = options.get("db", 0)
         for host, port in addresses:
-            self._name = f"the {role} ({host}:{port})"
+            self._name = f"the {role} ({format_address((host, port))})"
             options.update(host=host, port=port)
             try:
                 self._pool = redis.ConnectionPool(**options)

@@ -20,7 +20,7 @@
 #include "base/ids.hpp"
 #include "kv/state/events/change.hpp"
 
-namespace kvcluster::replica {
+namespace kvcluster::node {
 
 class ChangeRing final : public kv::ChangeObserver {
  public:
@@ -88,4 +88,4 @@ class ChangeRing final : public kv::ChangeObserver {
   std::shared_ptr<Bytes> spare_;  // an evicted buffer, kept for reuse
 };
 
-}  // namespace kvcluster::replica
+}  // namespace kvcluster::node

@@ -1,4 +1,4 @@
-#include "replica/bootstrap.hpp"
+#include "node/peers/bootstrap.hpp"
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>
@@ -10,7 +10,7 @@
 #include "base/check.hpp"
 #include "base/mutant.hpp"
 
-namespace kvcluster::replica {
+namespace kvcluster::node {
 namespace {
 
 constexpr const char* kEmptyVolumeAdvice =
@@ -30,7 +30,7 @@ std::string format_ids(const std::vector<NodeId>& ids) {
   return fmt::format("{}", fmt::join(numbers, ","));
 }
 
-Status check_same_members(const Bootstrap::Options& options, const Hello& hello) {
+Status check_same_members(const Bootstrap::Options& options, const replica::Hello& hello) {
   const std::vector<NodeId> members = ids_of(options.members);
   if (std::ranges::find(members, hello.from) == members.end()) {
     return fail(ErrorCode::kWrongIdentity,
@@ -54,10 +54,10 @@ Bootstrap::Bootstrap(Options options) : options_(std::move(options)) {
   maybe_create_genesis();
 }
 
-Status Bootstrap::on_hello(const Hello& hello) {
+Status Bootstrap::on_hello(const replica::Hello& hello) {
   outside_cluster_of_.erase(hello.from);
   // The members of an existing cluster may have changed, so only forming needs equal lists.
-  if (!options_.join_existing && hello.cluster_id == kNoCluster)
+  if (!options_.join_existing && hello.cluster_id == replica::kNoCluster)
     KV_TRY(check_same_members(options_, hello));
   const auto known = peers_.find(hello.from);
   if (known != peers_.end() && is_outdated(hello, known->second)) return {};
@@ -78,26 +78,26 @@ void Bootstrap::on_peer_lost(NodeId peer) { peers_.erase(peer); }
 
 bool Bootstrap::may_offer(NodeId peer) const {
   const auto known = peers_.find(peer);
-  return known != peers_.end() && known->second.cluster_id != kNoCluster;
+  return known != peers_.end() && known->second.cluster_id != replica::kNoCluster;
 }
 
 NodeId Bootstrap::peer_with_cluster() const {
   for (const auto& [id, hello] : peers_) {
-    if (hello.cluster_id != kNoCluster) return id;
+    if (hello.cluster_id != replica::kNoCluster) return id;
   }
   return outside_cluster_of_.empty() ? kNoNode : *outside_cluster_of_.begin();
 }
 
-Status Bootstrap::on_offer(const GenesisOffer& offer) {
+Status Bootstrap::on_offer(const replica::GenesisOffer& offer) {
   if (genesis_) return {};  // the first genesis wins, and may already be persisted
-  const Genesis& genesis = offer.genesis;
+  const replica::Genesis& genesis = offer.genesis;
   if (options_.predecessor) {
     return fail(
         ErrorCode::kWrongIdentity,
         fmt::format("node {} was restored from a backup, but the other nodes have formed cluster "
                     "{} without it. To use the backup, restart the other nodes with empty data "
                     "directories. To discard it, restart this node with an empty data directory",
-                    options_.self.value(), to_hex(genesis.cluster_id)));
+                    options_.self.value(), replica::to_hex(genesis.cluster_id)));
   }
   // Reject a wrong --peers list now instead of at the next restart. Skip the check if the
   // membership has changed since the genesis, because the list is then out of date.
@@ -107,7 +107,7 @@ Status Bootstrap::on_offer(const GenesisOffer& offer) {
     return fail(ErrorCode::kWrongIdentity,
                 fmt::format("cluster {} has members {}, but node {} was started with {}; start it "
                             "with the same --peers as the other nodes",
-                            to_hex(genesis.cluster_id), format_ids(offered_ids),
+                            replica::to_hex(genesis.cluster_id), format_ids(offered_ids),
                             options_.self.value(), format_ids(ids_of(options_.members))));
   }
   const raft::Member* self = offer.configuration.find(options_.self);
@@ -119,7 +119,7 @@ Status Bootstrap::on_offer(const GenesisOffer& offer) {
     return fail(ErrorCode::kWrongIdentity,
                 fmt::format("cluster {} does not recognize this data directory as node {}. It may "
                             "have been wiped; see docs/runbooks/members.md#a-dead-node",
-                            to_hex(genesis.cluster_id), options_.self.value()));
+                            replica::to_hex(genesis.cluster_id), options_.self.value()));
   }
   genesis_ = genesis;
   if (offer.floor.index > Index{}) replacement_offer_ = offer;
@@ -137,10 +137,10 @@ void Bootstrap::maybe_create_genesis() {
   const NodeId creator = restored.empty() ? options_.members.front().id : restored.front();
   const bool forced = options_.force && restored.empty();
   if (restored.size() > 1 || (!forced && creator != options_.self)) return;
-  Genesis genesis{.cluster_id = options_.new_cluster_id,
-                  .hash_key = options_.new_hash_key,
-                  .configuration = {options_.members},
-                  .predecessor = options_.predecessor};
+  replica::Genesis genesis{.cluster_id = options_.new_cluster_id,
+                           .hash_key = options_.new_hash_key,
+                           .configuration = {options_.members},
+                           .predecessor = options_.predecessor};
   FeatureLevel level = options_.levels.newest;
   std::size_t absent = 0;
   for (raft::Member& member : genesis.configuration.members) {
@@ -168,7 +168,7 @@ std::vector<NodeId> Bootstrap::restored_nodes() const {
   std::vector<NodeId> restored;
   if (options_.predecessor) restored.push_back(options_.self);
   for (const auto& [id, hello] : peers_) {
-    if (hello.cluster_id == kNoCluster && hello.log_end > Index{}) restored.push_back(id);
+    if (hello.cluster_id == replica::kNoCluster && hello.log_end > Index{}) restored.push_back(id);
   }
   std::ranges::sort(restored);
   return restored;
@@ -221,7 +221,7 @@ std::string Bootstrap::wait_reason() const {
   return "this node is forming the cluster";
 }
 
-Admission admit(const Hello& hello, NodeId self, const ClusterId& cluster_id,
+Admission admit(const replica::Hello& hello, NodeId self, const replica::ClusterId& cluster_id,
                 const raft::Configuration& configuration) {
   using Verdict = Admission::Verdict;
   const auto refuse = [](std::string message) {
@@ -237,13 +237,13 @@ Admission admit(const Hello& hello, NodeId self, const ClusterId& cluster_id,
   const raft::Member* member = configuration.find(hello.from);
   if (member == nullptr) {
     return refuse(fmt::format("node {} is not a member of cluster {}", hello.from.value(),
-                              to_hex(cluster_id)));
+                              replica::to_hex(cluster_id)));
   }
-  const bool empty = hello.cluster_id == kNoCluster;
+  const bool empty = hello.cluster_id == replica::kNoCluster;
   if (!empty && hello.cluster_id != cluster_id) {
     return refuse(fmt::format(
         "node {} belongs to cluster {}, but this is cluster {}; check --data-dir and --peers",
-        hello.from.value(), to_hex(hello.cluster_id), to_hex(cluster_id)));
+        hello.from.value(), replica::to_hex(hello.cluster_id), replica::to_hex(cluster_id)));
   }
   if (member->incarnation == raft::Incarnation{}) {
     return {Verdict::kBind, fmt::format("node {} is joining for the first time; waiting for the "
@@ -271,8 +271,8 @@ Admission admit(const Hello& hello, NodeId self, const ClusterId& cluster_id,
   return {empty ? Verdict::kOfferGenesis : Verdict::kAccept, {}};
 }
 
-bool has_leader_message(std::span<const PeerMessage> messages) {
-  return std::ranges::any_of(messages, [](const PeerMessage& message) {
+bool has_leader_message(std::span<const replica::PeerMessage> messages) {
+  return std::ranges::any_of(messages, [](const replica::PeerMessage& message) {
     const auto* const raft_message = std::get_if<raft::Message>(&message);
     return raft_message != nullptr &&
            (std::holds_alternative<raft::AppendEntries>(raft_message->body) ||
@@ -280,4 +280,4 @@ bool has_leader_message(std::span<const PeerMessage> messages) {
   });
 }
 
-}  // namespace kvcluster::replica
+}  // namespace kvcluster::node

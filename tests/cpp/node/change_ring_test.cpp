@@ -1,4 +1,4 @@
-#include "replica/change_ring.hpp"
+#include "node/change_ring.hpp"
 
 #include <gtest/gtest.h>
 
@@ -8,7 +8,7 @@
 
 #include "base/random.hpp"
 
-namespace kvcluster::replica {
+namespace kvcluster::node {
 namespace {
 
 using kv::ChangeKind;
@@ -252,4 +252,4 @@ TEST_F(ChangeRingTest, BufferOfLargeChangeIsNotReused) {
 }
 
 }  // namespace
-}  // namespace kvcluster::replica
+}  // namespace kvcluster::node

@@ -1,4 +1,4 @@
-#include "replica/reads/sequencer.hpp"
+#include "replica/ordering/sequencer.hpp"
 
 #include <absl/container/inlined_vector.h>
 
@@ -73,7 +73,7 @@ bool Sequencer::add_write(QueuedWrite& write) {
 void Sequencer::start_held(std::uint64_t id, Connection& connection,
                            std::vector<QueuedWrite>& started) {
   for (; connection.is_abandoned && !connection.held.empty(); connection.held.pop_front()) {
-    context_.outbox.abandon(connection.held.front().origin, Outcome::kNoLeader);
+    context_.outbox.report_outcome(connection.held.front().origin, Outcome::kNoLeader);
     --waiting_;
     next_deadline_ = context_.now;  // a later read may be able to run
   }
@@ -260,7 +260,7 @@ void Sequencer::run_first_read(Connection& connection, std::optional<WallMillis>
   // A follower that does not proxy still serves kAppliedIndex, which it needs to catch up.
   if (!context_.options.forward_to_leader && !context_.is_leader() && !read.min_index &&
       kv::peek_operation(read.request.view()) != kv::Operation::kAppliedIndex) {
-    return context_.outbox.abandon(pop_read(connection), Outcome::kNotLeader);
+    return context_.outbox.report_outcome(pop_read(connection), Outcome::kNotLeader);
   }
   const bool is_delayed = read.origin.sequence <= connection.delayed.sequence;
   const ReadIndex::Reads confirmed = is_delayed ? connection.delayed : read_index_.confirmed();
@@ -348,21 +348,24 @@ void Sequencer::expire_reads(Connection& connection) {
       deadline = std::min({deadline, read.origin.arrived_at + context_.options.election_wait,
                            context_.service.election_deadline()});
     }
-    if (context_.now < deadline) {
+    const bool has_waited =
+        read.is_brief && read_index_.confirmed().sequence < connection.missed_read;
+    if (context_.now < deadline && !has_waited) {
       next_deadline_ = std::min(next_deadline_, deadline);
       return;
     }
+    if (read.is_brief && !has_waited) connection.missed_read = read.origin.sequence;
     next_deadline_ = context_.now;  // the next read may be able to run
     if (read.awaits_expiry) {
       context_.outbox.refuse(
           pop_read(connection),
           "TRYAGAIN timed out waiting for the leader to log the expiry of a key");
-    } else if (has_index) {
+    } else if (has_index || has_waited) {
       context_.outbox.refuse(pop_read(connection),
                              "TRYAGAIN timed out waiting for this node to reach the read index");
     } else {
       connection.is_abandoned |= context_.has_hung_up(read.origin.connection);
-      context_.outbox.abandon(pop_read(connection), Outcome::kNoLeader);
+      context_.outbox.report_outcome(pop_read(connection), Outcome::kNoLeader);
     }
   }
 }

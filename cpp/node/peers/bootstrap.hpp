@@ -1,16 +1,16 @@
 // Cluster formation and peer admission. Terms:
 //
-//   - The *genesis* is the first entry of a cluster's log (genesis.hpp).
+//   - The *genesis* is the first entry of a cluster's log (replica/genesis.hpp).
 //   - An *offer* is the message that delivers the genesis to an empty member.
 //   - An *incarnation* is the random ID of a data directory.
 //   - The leader *binds* a member by recording its incarnation in the configuration.
 //
 // To form a cluster, all initial members must be reachable and empty. The member with the lowest ID
-// creates the genesis (genesis.hpp), persists it and offers it to the others. Each member persists
+// creates the genesis, persists it and offers it to the others. Each member persists
 // the genesis before it votes, and offers it to any listed member that lacks it.
 //
 // An empty node forms no cluster while it knows that a peer has one. It asks to join that cluster
-// instead (node/peers/join_requests.hpp).
+// instead (join_requests.hpp).
 //
 // An empty member whose incarnation differs from the configured one has lost its disk. The leader
 // binds the member to its new data directory. The member must then recover all entries that the old
@@ -35,7 +35,7 @@
 #include "replica/genesis.hpp"
 #include "replica/peer_message.hpp"
 
-namespace kvcluster::replica {
+namespace kvcluster::node {
 
 // The state of an empty node that is waiting to form or join a cluster. Performs no I/O.
 class Bootstrap {
@@ -49,18 +49,19 @@ class Bootstrap {
     bool join_existing = false;
     // If true, the genesis is created as soon as a majority is reachable (--bootstrap).
     bool force = false;
-    ClusterId new_cluster_id{};                // random; used only if this node creates the genesis
-    HashKey new_hash_key{};                    // same as above
-    std::optional<Predecessor> predecessor{};  // set if this node was restored from a backup
-    FeatureLevel min_level = kFirstLevel;      // the backup's feature level
-    FeatureLevels levels = kSupportedLevels;   // levels that this release supports
+    replica::ClusterId new_cluster_id{};  // random; used only if this node creates the genesis
+    HashKey new_hash_key{};               // same as above
+    std::optional<replica::Predecessor>
+        predecessor{};                        // set if this node was restored from a backup
+    FeatureLevel min_level = kFirstLevel;     // the backup's feature level
+    FeatureLevels levels = kSupportedLevels;  // levels that this release supports
   };
 
   explicit Bootstrap(Options options);
 
   // Records a peer's Hello, replacing any earlier one.
   // Errors: kWrongIdentity, with a message for the rejected peer.
-  [[nodiscard]] Status on_hello(const Hello& hello);
+  [[nodiscard]] Status on_hello(const replica::Hello& hello);
   // Tries once to create the genesis as if Options::force were set. This lets the caller first wait
   // for running peers to connect, since one of them may already have a cluster or be forming one.
   void force();
@@ -72,13 +73,13 @@ class Bootstrap {
   // Whether the peer is reachable, and its latest Hello names a cluster.
   [[nodiscard]] bool may_offer(NodeId peer) const;
   // Errors: kWrongIdentity if the offer does not list this node's incarnation.
-  [[nodiscard]] Status on_offer(const GenesisOffer& offer);
+  [[nodiscard]] Status on_offer(const replica::GenesisOffer& offer);
 
   // Set once the genesis is known. The caller must persist it before starting the Replica.
-  [[nodiscard]] const std::optional<Genesis>& genesis() const { return genesis_; }
+  [[nodiscard]] const std::optional<replica::Genesis>& genesis() const { return genesis_; }
   // Set along with genesis() if this node replaces a lost data directory. The node's votes are then
   // restricted until its log reaches GenesisOffer::floor.
-  [[nodiscard]] const std::optional<GenesisOffer>& replacement_offer() const {
+  [[nodiscard]] const std::optional<replica::GenesisOffer>& replacement_offer() const {
     return replacement_offer_;
   }
   // Returns a peer that is known to have a cluster, or kNoNode.
@@ -94,11 +95,11 @@ class Bootstrap {
   [[nodiscard]] std::vector<NodeId> restored_nodes() const;
 
   Options options_;
-  std::map<NodeId, Hello> peers_;
+  std::map<NodeId, replica::Hello> peers_;
   std::set<NodeId> outside_cluster_of_;  // until the peer's next Hello
   Status status_;
-  std::optional<Genesis> genesis_;
-  std::optional<GenesisOffer> replacement_offer_;
+  std::optional<replica::Genesis> genesis_;
+  std::optional<replica::GenesisOffer> replacement_offer_;
 };
 
 // How a member of an existing cluster responds to a peer's Hello.
@@ -114,20 +115,21 @@ struct Admission {
   std::string message;  // the reason for a refusal, and how to fix it
 };
 
-[[nodiscard]] Admission admit(const Hello& hello, NodeId self, const ClusterId& cluster_id,
+[[nodiscard]] Admission admit(const replica::Hello& hello, NodeId self,
+                              const replica::ClusterId& cluster_id,
                               const raft::Configuration& configuration);
 
 // Returns true if `hello` predates `known`. Hellos arrive on two connections and may be reordered,
 // but a data directory never loses its cluster ID.
-[[nodiscard]] inline bool is_outdated(const Hello& hello, const Hello& known) {
-  return hello.incarnation == known.incarnation && hello.cluster_id == kNoCluster &&
-         known.cluster_id != kNoCluster;
+[[nodiscard]] inline bool is_outdated(const replica::Hello& hello, const replica::Hello& known) {
+  return hello.incarnation == known.incarnation && hello.cluster_id == replica::kNoCluster &&
+         known.cluster_id != replica::kNoCluster;
 }
 
 // Returns true if `messages` include one that only a leader sends. A peer that is unbound in this
 // node's log may have been bound and elected while this node was down. Its messages must be
 // accepted, because only they can deliver the entry that binds it. This is safe, because the
 // majority that elected the peer has verified its incarnation.
-[[nodiscard]] bool has_leader_message(std::span<const PeerMessage> messages);
+[[nodiscard]] bool has_leader_message(std::span<const replica::PeerMessage> messages);
 
-}  // namespace kvcluster::replica
+}  // namespace kvcluster::node

@@ -1,4 +1,4 @@
-#include "replica/absence/abandoned_pops.hpp"
+#include "replica/absence/redeliveries.hpp"
 
 #include <algorithm>
 #include <chrono>
@@ -15,7 +15,7 @@ constexpr Duration kMinOwnerAbsence = std::chrono::seconds(5);
 
 }  // namespace
 
-std::vector<raft::Propose::Item> AbandonedPops::due_redeliveries() {
+std::vector<raft::Propose::Item> Redeliveries::due_redeliveries() {
   const raft::Config& config = context_.options.raft;
   if (context_.now - checked_at_ < config.heartbeat_interval) return {};
   checked_at_ = context_.now;

@@ -10,9 +10,9 @@
 
 namespace kvcluster::replica {
 
-class AbandonedPops {
+class Redeliveries {
  public:
-  AbandonedPops(const Context& context, Timekeeper& timekeeper, const MemberAbsences& absences)
+  Redeliveries(const Context& context, Timekeeper& timekeeper, const MemberAbsences& absences)
       : context_(context), timekeeper_(timekeeper), absences_(absences) {}
 
   // Returns settlements that the caller must propose. Called in every iteration.

@@ -1,4 +1,4 @@
-#include "replica/change_ring.hpp"
+#include "node/change_ring.hpp"
 
 #include <algorithm>
 #include <cstring>
@@ -7,7 +7,7 @@
 
 #include "base/check.hpp"
 
-namespace kvcluster::replica {
+namespace kvcluster::node {
 namespace {
 
 // A full ring evicts one chunk at a time.
@@ -188,4 +188,4 @@ std::optional<Index> ChangeRing::read(Cursor& cursor, const Visitor& visitor) co
   return found;
 }
 
-}  // namespace kvcluster::replica
+}  // namespace kvcluster::node

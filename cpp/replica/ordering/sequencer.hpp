@@ -2,10 +2,10 @@
 // works in the same way on a leader and on a follower.
 //
 // A write starts at once, and the log orders it. A read waits here until the earlier writes of its
-// connection are applied on this node and the read is confirmed (read_index.hpp). At the latest, it
-// runs just before this node applies the connection's next write. That needs no confirmation,
-// because the write was logged after the read had arrived. A pipeline therefore takes a few round
-// trips, however it mixes reads and writes.
+// connection are applied on this node and the read is confirmed (reads/read_index.hpp). At the
+// latest, it runs just before this node applies the connection's next write. That needs no
+// confirmation, because the write was logged after the read had arrived. A pipeline therefore takes
+// a few round trips, however it mixes reads and writes.
 //
 // A read that meets a key that is due (kv/state/read_time.hpp) keeps its place, and runs again once
 // the log has caught up with the leader's clock. A read just before a write cannot wait. It uses
@@ -29,7 +29,7 @@
 #include <vector>
 
 #include "replica/context/context.hpp"
-#include "replica/reads/pipeline_window.hpp"
+#include "replica/ordering/pipeline_window.hpp"
 #include "replica/reads/read_index.hpp"
 #include "replica/routing/queued_write.hpp"
 
@@ -98,6 +98,8 @@ class Sequencer {
     // that expire continually would make them wait again and again.
     ReadIndex::Reads delayed;
     Instant delayed_until{};  // when they time out
+    // A brief read that has timed out. Until it is confirmed, later ones would time out as well.
+    std::uint64_t missed_read = 0;
     PipelineWindow window;
     std::size_t long_replies = 0;  // Invariant: counts the incomplete writes without a short reply.
     bool has_failed = false;       // its last write found no leader, or timed out

@@ -1,5 +1,4 @@
-// Tracks the writes that were forwarded to the leader, and the commands that are waiting for a
-// leader. On a leader, it also queues writes from peers that cannot be appended yet.
+// The writes that this node has forwarded to a leader, until their outcome is known.
 //
 // A write is retried only if it was definitely not applied. Usually the leader's reply says so. A
 // write is *tagged* if its log entry identifies this node (kv/codec/command_entry.hpp). If no reply
@@ -18,7 +17,6 @@
 #include <cstdint>
 #include <map>
 #include <optional>
-#include <set>
 #include <vector>
 
 #include "base/bytes.hpp"
@@ -26,45 +24,36 @@
 #include "base/time.hpp"
 #include "replica/context/context.hpp"
 #include "replica/peer_message.hpp"
-#include "replica/routing/queued_write.hpp"
+#include "replica/routing/waiting_writes.hpp"
 
 namespace kvcluster::replica {
 
-class Forwarder {
+class SentWrites {
  public:
   // IDs count up from `first_id`, which must differ after each restart. Otherwise a late reply to a
   // previous process could match a new request.
-  explicit Forwarder(std::uint64_t first_id = 1) : first_id_(first_id), next_id_(first_id) {}
+  explicit SentWrites(std::uint64_t first_id = 1) : first_id_(first_id), next_id_(first_id) {}
 
-  using Connections = std::set<std::uint64_t>;
-
-  [[nodiscard]] bool has_waiting() const { return !waiting_.empty(); }
-  [[nodiscard]] bool has_sent() const { return !sent_.empty(); }
+  [[nodiscard]] bool empty() const { return sent_.empty(); }
   [[nodiscard]] bool has_in_doubt() const { return in_doubt_ > 0; }
-  // Queues a command in order of original arrival, even if it is a retry.
-  void enqueue(QueuedWrite command);
-  // Returns the connections that must not send yet, to preserve their command order. A connection
-  // is blocked if one of its commands may still need a retry, because it is in doubt or was sent to
-  // another leader. It is also blocked if a retry is queued while a later command is in flight.
-  [[nodiscard]] Connections blocked_connections(const Leadership& leader) const;
-  // Removes and returns the queued commands in order, except those of the `held` connections.
-  [[nodiscard]] std::vector<QueuedWrite> take_waiting(const Connections& held);
-  // Visits the queued commands in order, and removes and returns those that `predicate` selects.
-  [[nodiscard]] std::vector<QueuedWrite> take_waiting_if(
-      absl::FunctionRef<bool(QueuedWrite&)> predicate);
+  // Returns the connections that must not send yet, to preserve their write order. A connection
+  // is blocked if one of its writes may still need a retry, because it is in doubt or was sent to
+  // another leader. It is also blocked if a retry is waiting while a later write is in flight.
+  [[nodiscard]] Connections blocked_connections(const Leadership& leader,
+                                                const WaitingWrites& waiting) const;
 
   // Builds the message for `to`, and tracks the write until its reply or `deadline`.
-  [[nodiscard]] Forward send(const Leadership& to, QueuedWrite command, Instant deadline);
-  // Sets QueuedWrite::is_late for the sent commands that `predicate` selects.
-  void mark_sent_late(absl::FunctionRef<bool(const QueuedWrite&)> predicate) {
-    for (auto& [id, sent] : sent_) sent.command.is_late |= predicate(sent.command);
+  [[nodiscard]] Forward send(const Leadership& to, QueuedWrite write, Instant deadline);
+  // Sets QueuedWrite::is_late for the sent writes that `predicate` selects.
+  void mark_late(absl::FunctionRef<bool(const QueuedWrite&)> predicate) {
+    for (auto& [id, sent] : sent_) sent.write.is_late |= predicate(sent.write);
   }
-  // Removes and returns the command that a reply refers to, or nullopt if it is no longer pending.
+  // Removes and returns the write that a reply refers to, or nullopt if it is no longer pending.
   [[nodiscard]] std::optional<QueuedWrite> take_replied(NodeId from, std::uint64_t forward_id);
-  // Removes and returns, in order, the commands sent to a disconnected peer. Tagged writes remain
+  // Removes and returns, in order, the writes sent to a disconnected peer. Tagged writes remain
   // and are marked as in doubt.
   [[nodiscard]] std::vector<QueuedWrite> take_sent_to(NodeId peer);
-  // Like take_sent_to(), but for the commands sent to any leader other than `leader`.
+  // Like take_sent_to(), but for the writes sent to any leader other than `leader`.
   [[nodiscard]] std::vector<QueuedWrite> take_sent_to_others(const Leadership& leader);
   // Marks a write whose outcome the leader does not know. Returns false if it is not a pending
   // tagged write.
@@ -78,7 +67,7 @@ class Forwarder {
   [[nodiscard]] std::optional<QueuedWrite> take_applied(Term term, std::uint64_t forward_id);
   // Removes and returns, in order, the in-doubt writes sent before the fence that was applied.
   [[nodiscard]] std::vector<QueuedWrite> take_skipped(Term term, std::uint64_t forward_id);
-  // Removes and returns, in order, the commands sent for earlier terms. Call it when the first
+  // Removes and returns, in order, the writes sent for earlier terms. Call it when the first
   // entry of `term` is applied. Does nothing unless they include a tagged write, because the former
   // leader may still reply.
   [[nodiscard]] std::vector<QueuedWrite> take_sent_before(Term term);
@@ -89,18 +78,16 @@ class Forwarder {
   // returns those that were in doubt.
   [[nodiscard]] std::vector<QueuedWrite> on_snapshot_installed();
 
-  // Removes and returns the sent commands that have timed out.
-  [[nodiscard]] std::vector<QueuedWrite> take_expired_sent(Instant now);
-  // The earliest deadlines of the sent and of the queued commands.
-  [[nodiscard]] Instant next_reply_deadline() const;
-  [[nodiscard]] Instant next_leader_deadline() const;  // Requires: has_waiting().
+  // Removes and returns the sent writes that have timed out.
+  [[nodiscard]] std::vector<QueuedWrite> take_expired(Instant now);
+  [[nodiscard]] Instant next_deadline() const;
 
-  [[nodiscard]] std::size_t size() const { return waiting_.size() + sent_.size(); }
+  [[nodiscard]] std::size_t size() const { return sent_.size(); }
 
  private:
   struct Sent {
     Leadership to;
-    QueuedWrite command;
+    QueuedWrite write;
     Instant deadline;
     bool in_doubt = false;  // Invariant: only a tagged write is in doubt.
   };
@@ -110,8 +97,6 @@ class Forwarder {
   template <typename Predicate>
   [[nodiscard]] std::vector<QueuedWrite> take_sent_if(Predicate&& predicate);
 
-  // Keyed by Origin::sequence. Invariant: no write is queued twice.
-  std::map<std::uint64_t, QueuedWrite> waiting_;
   // Keyed by forward ID, which is the send order. Invariant: all writes are from local clients.
   SentById sent_;
   std::size_t in_doubt_ = 0;  // Invariant: counts the in-doubt writes in sent_.

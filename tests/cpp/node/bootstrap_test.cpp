@@ -1,8 +1,8 @@
-#include "replica/bootstrap.hpp"
+#include "node/peers/bootstrap.hpp"
 
 #include <gtest/gtest.h>
 
-namespace kvcluster::replica {
+namespace kvcluster::node {
 namespace {
 
 raft::Incarnation incarnation(std::uint8_t number) {
@@ -11,8 +11,8 @@ raft::Incarnation incarnation(std::uint8_t number) {
   return value;
 }
 
-ClusterId cluster(std::uint8_t number) {
-  ClusterId id{};
+replica::ClusterId cluster(std::uint8_t number) {
+  replica::ClusterId id{};
   id.fill(number);
   return id;
 }
@@ -30,8 +30,8 @@ Bootstrap::Options options(std::uint64_t self, bool force = false) {
   return result;
 }
 
-Hello hello(std::uint64_t from, std::uint64_t to) {
-  Hello message;
+replica::Hello hello(std::uint64_t from, std::uint64_t to) {
+  replica::Hello message;
   message.from = NodeId(from);
   message.to = NodeId(to);
   message.incarnation = incarnation(static_cast<std::uint8_t>(from));
@@ -39,7 +39,9 @@ Hello hello(std::uint64_t from, std::uint64_t to) {
   return message;
 }
 
-GenesisOffer offer(const Genesis& genesis) { return {genesis, {}, genesis.configuration}; }
+replica::GenesisOffer offer(const replica::Genesis& genesis) {
+  return {genesis, {}, genesis.configuration};
+}
 
 TEST(Bootstrap, LowestIdCreatesGenesisWhenAllAreReachable) {
   Bootstrap bootstrap(options(1));
@@ -55,9 +57,9 @@ TEST(Bootstrap, LowestIdCreatesGenesisWhenAllAreReachable) {
 // Otherwise the node would join successfully but fail on its next start.
 TEST(Bootstrap, RejectsGenesisWithDifferentMembers) {
   Bootstrap bootstrap(options(2));
-  Genesis genesis{cluster(7), {}, {options(2).members}};
+  replica::Genesis genesis{cluster(7), {}, {options(2).members}};
   genesis.configuration.members[1].incarnation = incarnation(2);
-  Genesis other = genesis;
+  replica::Genesis other = genesis;
   other.configuration.members.pop_back();
   const Status status = bootstrap.on_offer(offer(other));
   ASSERT_FALSE(status);
@@ -87,7 +89,7 @@ TEST(Bootstrap, DisconnectedPeerIsNotReachable) {
 TEST(Bootstrap, NoGenesisIfPeerHasCluster) {
   Bootstrap bootstrap(options(1));
   ASSERT_TRUE(bootstrap.on_hello(hello(2, 1)));
-  Hello member = hello(3, 1);
+  replica::Hello member = hello(3, 1);
   member.cluster_id = cluster(9);
   ASSERT_TRUE(bootstrap.on_hello(member));
   EXPECT_FALSE(bootstrap.genesis());
@@ -95,7 +97,7 @@ TEST(Bootstrap, NoGenesisIfPeerHasCluster) {
 
 TEST(Bootstrap, RejectsPeerWithDifferentMembers) {
   Bootstrap bootstrap(options(1));
-  Hello other = hello(2, 1);
+  replica::Hello other = hello(2, 1);
   other.members = {NodeId(2), NodeId(3), NodeId(4)};
   const Status status = bootstrap.on_hello(other);
   ASSERT_FALSE(status);
@@ -130,7 +132,7 @@ TEST(Bootstrap, RejectsOfferWithDifferentIncarnation) {
   EXPECT_FALSE(joiner.genesis());
 }
 
-constexpr Predecessor kBackup = {{9}, {Term(4), Index(70)}, Index(50)};
+constexpr replica::Predecessor kBackup = {{9}, {Term(4), Index(70)}, Index(50)};
 
 Bootstrap::Options with_backup(std::uint64_t self) {
   Bootstrap::Options result = options(self);
@@ -138,8 +140,8 @@ Bootstrap::Options with_backup(std::uint64_t self) {
   return result;
 }
 
-Hello hello_with_backup(std::uint64_t from, std::uint64_t to) {
-  Hello message = hello(from, to);
+replica::Hello hello_with_backup(std::uint64_t from, std::uint64_t to) {
+  replica::Hello message = hello(from, to);
   message.log_end = kBackup.last.index;
   return message;
 }
@@ -176,7 +178,7 @@ TEST(Bootstrap, NoGenesisWithTwoRestoredNodes) {
 }
 
 TEST(Bootstrap, RestoredNodeRejectsUnrelatedGenesis) {
-  Genesis genesis{cluster(7), {}, {options(2).members}};
+  replica::Genesis genesis{cluster(7), {}, {options(2).members}};
   genesis.configuration.members[1].incarnation = incarnation(2);
   Bootstrap restored(with_backup(2));
   const Status status = restored.on_offer(offer(genesis));
@@ -185,28 +187,29 @@ TEST(Bootstrap, RestoredNodeRejectsUnrelatedGenesis) {
 }
 
 TEST(Genesis, StartsAtMinIndex) {
-  Genesis genesis{cluster(7), {1}, {options(2).members}, kBackup};
+  replica::Genesis genesis{cluster(7), {1}, {options(2).members}, kBackup};
   genesis.predecessor->min_index = Index(5000);
   EXPECT_EQ(genesis.entry(), (raft::EntryId{Term(5), Index(5000)}));
 }
 
 TEST(Genesis, RoundTripWithAndWithoutPredecessor) {
-  Genesis genesis{cluster(7), {1}, {options(2).members}};
-  for (const std::optional<Predecessor>& predecessor : {std::optional<Predecessor>(), {kBackup}}) {
+  replica::Genesis genesis{cluster(7), {1}, {options(2).members}};
+  for (const std::optional<replica::Predecessor>& predecessor :
+       {std::optional<replica::Predecessor>(), {kBackup}}) {
     genesis.predecessor = predecessor;
     Bytes encoded;
     encode(genesis, encoded);
     EXPECT_EQ(encoded.front(), predecessor ? 2 : 1);
-    const auto decoded = decode_genesis(encoded);
+    const auto decoded = replica::decode_genesis(encoded);
     ASSERT_TRUE(decoded);
     EXPECT_EQ(*decoded, genesis);
-    EXPECT_FALSE(decode_genesis(BytesView(encoded).substr(0, encoded.size() - 1)));
+    EXPECT_FALSE(replica::decode_genesis(BytesView(encoded).substr(0, encoded.size() - 1)));
   }
 }
 
 TEST(Bootstrap, ReplacesLostDataDirectory) {
-  Genesis genesis{cluster(7), {}, {options(2).members}};
-  GenesisOffer replacement = offer(genesis);
+  replica::Genesis genesis{cluster(7), {}, {options(2).members}};
+  replica::GenesisOffer replacement = offer(genesis);
   replacement.configuration.members[1].incarnation = incarnation(77);
   replacement.floor = {Term(3), Index(40)};
   Bootstrap::Options wiped = options(2);
@@ -243,11 +246,11 @@ class AdmissionTest : public testing::Test {
           {NodeId(id), raft::MemberRole::kVoter, incarnation(static_cast<std::uint8_t>(id)), ""});
     }
   }
-  Admission::Verdict verdict(const Hello& message) {
+  Admission::Verdict verdict(const replica::Hello& message) {
     return admit(message, NodeId(1), cluster(1), configuration).verdict;
   }
-  Hello member(std::uint64_t from) {
-    Hello message = hello(from, 1);
+  replica::Hello member(std::uint64_t from) {
+    replica::Hello message = hello(from, 1);
     message.cluster_id = cluster(1);
     return message;
   }
@@ -261,10 +264,10 @@ TEST_F(AdmissionTest, OffersGenesisToEmptyMember) {
 }
 
 TEST_F(AdmissionTest, DetectsChangedDataDirectory) {
-  Hello wiped = hello(2, 1);
+  replica::Hello wiped = hello(2, 1);
   wiped.incarnation = incarnation(99);
   EXPECT_EQ(verdict(wiped), Admission::Verdict::kReplace);
-  Hello foreign = member(2);
+  replica::Hello foreign = member(2);
   foreign.incarnation = incarnation(99);
   const Admission admission = admit(foreign, NodeId(1), cluster(1), configuration);
   EXPECT_EQ(admission.verdict, Admission::Verdict::kRefuse);
@@ -272,12 +275,12 @@ TEST_F(AdmissionTest, DetectsChangedDataDirectory) {
 }
 
 TEST_F(AdmissionTest, RejectsWrongClusterSenderOrRecipient) {
-  Hello foreign = member(2);
+  replica::Hello foreign = member(2);
   foreign.cluster_id = cluster(2);
   EXPECT_EQ(verdict(foreign), Admission::Verdict::kRefuse);
   EXPECT_EQ(verdict(member(9)), Admission::Verdict::kRefuse);
   EXPECT_EQ(verdict(member(1)), Admission::Verdict::kRefuse);
-  Hello misdirected = member(2);
+  replica::Hello misdirected = member(2);
   misdirected.to = NodeId(3);
   EXPECT_EQ(verdict(misdirected), Admission::Verdict::kRefuse);
 }
@@ -292,7 +295,7 @@ TEST(Genesis, RoundTripWithUnboundMember) {
   ASSERT_TRUE(bootstrap.on_hello(hello(3, 2)));
   Bytes encoded;
   encode(*bootstrap.genesis(), encoded);
-  const auto decoded = decode_genesis(encoded);
+  const auto decoded = replica::decode_genesis(encoded);
   ASSERT_TRUE(decoded);
   EXPECT_EQ(*decoded, *bootstrap.genesis());
 }
@@ -303,27 +306,27 @@ TEST(Genesis, RejectsTruncatedInputAndTrailingBytes) {
   Bytes encoded;
   encode(*bootstrap.genesis(), encoded);
   for (std::size_t size = 0; size < encoded.size(); ++size) {
-    EXPECT_FALSE(decode_genesis(BytesView(encoded).substr(0, size))) << size;
+    EXPECT_FALSE(replica::decode_genesis(BytesView(encoded).substr(0, size))) << size;
   }
-  EXPECT_FALSE(decode_genesis(encoded + "x"));
+  EXPECT_FALSE(replica::decode_genesis(encoded + "x"));
 }
 
 TEST(Genesis, RejectsMalformedConfiguration) {
   Bytes members;
   raft::encode(raft::Configuration{}, members);
   Bytes encoded;
-  encode(Genesis{}, encoded);
+  encode(replica::Genesis{}, encoded);
   encoded.replace(encoded.size() - members.size(), members.size(), members.size(), '\xFF');
-  EXPECT_FALSE(decode_genesis(encoded));
+  EXPECT_FALSE(replica::decode_genesis(encoded));
 }
 
 TEST(Genesis, IsFirstEntryOfNewCluster) {
-  EXPECT_EQ(Genesis{}.entry(), (raft::EntryId{Term(1), Index(1)}));
+  EXPECT_EQ(replica::Genesis{}.entry(), (raft::EntryId{Term(1), Index(1)}));
 }
 
 TEST(Bootstrap, UnlistedPeerIsToleratedOnlyIfItHasCluster) {
   Bootstrap bootstrap(options(1));
-  Hello unlisted = hello(4, 1);
+  replica::Hello unlisted = hello(4, 1);
   EXPECT_FALSE(bootstrap.on_hello(unlisted));
   unlisted.cluster_id = cluster(7);
   EXPECT_TRUE(bootstrap.on_hello(unlisted));
@@ -331,9 +334,9 @@ TEST(Bootstrap, UnlistedPeerIsToleratedOnlyIfItHasCluster) {
 
 TEST(Bootstrap, DelayedHelloDoesNotHideClusterOfPeer) {
   Bootstrap bootstrap(options(1));
-  Hello member = hello(2, 1);
+  replica::Hello member = hello(2, 1);
   member.cluster_id = cluster(7);
-  for (const Hello& message : {member, hello(2, 1), hello(3, 1)})
+  for (const replica::Hello& message : {member, hello(2, 1), hello(3, 1)})
     ASSERT_TRUE(bootstrap.on_hello(message));
   EXPECT_FALSE(bootstrap.genesis());
 }
@@ -348,14 +351,14 @@ TEST(Bootstrap, OfferDoesNotReplaceOwnGenesis) {
 }
 
 TEST(Bootstrap, OfferAfterRemovalAdmitsOnlyRemainingMembers) {
-  GenesisOffer shrunk = offer({cluster(7), {}, {options(1).members}});
+  replica::GenesisOffer shrunk = offer({cluster(7), {}, {options(1).members}});
   shrunk.configuration.members.pop_back();
   EXPECT_TRUE(Bootstrap(options(2)).on_offer(shrunk));
   EXPECT_FALSE(Bootstrap(options(3)).on_offer(shrunk));
 }
 
 TEST_F(AdmissionTest, RestoredNodeAndOldClusterStayApart) {
-  Hello restored = hello(2, 1);
+  replica::Hello restored = hello(2, 1);
   restored.incarnation = incarnation(9);
   restored.log_end = Index(5);
   EXPECT_EQ(verdict(restored), Admission::Verdict::kRefuse);
@@ -370,7 +373,8 @@ TEST_F(AdmissionTest, RestoredNodeAndOldClusterStayApart) {
 
 TEST_F(AdmissionTest, OnlyEntriesAndSnapshotsIdentifyLeader) {
   const auto is_from_leader = [](raft::Body body) {
-    const PeerMessage messages[] = {Busy{}, raft::Message{{}, {}, {}, std::move(body)}};
+    const replica::PeerMessage messages[] = {replica::Busy{},
+                                             raft::Message{{}, {}, {}, std::move(body)}};
     return has_leader_message(messages);
   };
   EXPECT_TRUE(is_from_leader(raft::AppendEntries{}));
@@ -379,4 +383,4 @@ TEST_F(AdmissionTest, OnlyEntriesAndSnapshotsIdentifyLeader) {
 }
 
 }  // namespace
-}  // namespace kvcluster::replica
+}  // namespace kvcluster::node
