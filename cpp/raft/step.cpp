@@ -16,6 +16,12 @@ constexpr std::size_t kSnapshotRetentionFactor = 8;
 
 Effects Core::Impl::step(Instant at, Event event) {
   KV_CHECK(at >= now, "time moved backwards");
+  // A process that did not run, as after SIGSTOP, could not receive the completion of its sync.
+  const Duration long_pause = config.disk_stall_timeout / 2;
+  if (at - now > long_pause) {
+    const Duration pause = at - std::clamp(next_deadline(), now, at);
+    if (pause > long_pause) tracker.postpone(pause, at);
+  }
   now = at;
   const PreviousState previous = capture_state();
   std::visit([this](auto& alternative) { on(std::move(alternative)); }, event);

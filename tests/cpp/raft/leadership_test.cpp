@@ -90,6 +90,18 @@ TEST(RaftLeadership, StepsDownOnDiskStall) {
   EXPECT_TRUE(cluster.is_live());
 }
 
+TEST(RaftLeadership, PauseOfTheProcessIsNoDiskStall) {
+  Cluster cluster({.voters = 1});
+  cluster.elect(1);
+  cluster.hold_writes(1);
+  cluster.propose(1, "a");
+  cluster.advance_clock(5s);
+  cluster.advance(100ms);
+  EXPECT_EQ(cluster.core(1).role(), Role::kLeader);
+  cluster.advance(3s);
+  EXPECT_NE(cluster.core(1).role(), Role::kLeader);
+}
+
 // 3.10: the leader brings the target up to date and then asks it to campaign immediately.
 TEST(RaftLeadership, TransferToUpToDateFollower) {
   Cluster cluster({});
