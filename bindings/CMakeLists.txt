@@ -11,6 +11,7 @@ pybind11_add_module(_core MODULE NO_EXTRAS
   bind_raft_events.cpp
   bind_raft_log.cpp
   bind_raft_messages.cpp
+  bind_resp.cpp
   bind_sim.cpp
   bind_state.cpp
   bind_wal.cpp

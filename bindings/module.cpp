@@ -19,6 +19,9 @@ PYBIND11_MODULE(_core, module) {
   python::register_raft_effects(raft);
   python::register_raft_core(raft);
 
+  auto resp = module.def_submodule("resp", "The framing of the Redis protocol.");
+  python::register_resp(resp);
+
   auto sim = module.def_submodule("sim", "Deterministic cluster simulation.");
   python::register_sim(sim);
 

@@ -6,6 +6,7 @@ from kvcluster._core import digest as digest
 from kvcluster._core import migrate as migrate
 from kvcluster._core import node as node
 from kvcluster._core import raft as raft
+from kvcluster._core import resp as resp
 from kvcluster._core import sim as sim
 from kvcluster._core import state as state
 from kvcluster._core import wal as wal

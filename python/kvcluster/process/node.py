@@ -147,11 +147,15 @@ class NodeProcess:
         """Waits for the process to exit and returns its exit code."""
         return self._process.wait()
 
-    def kill(self) -> None:
-        """Sends SIGKILL and waits for the process to exit."""
+    def send_kill(self) -> None:
+        """Sends SIGKILL, which makes the exit expected."""
         self.expect_exit(-signal.SIGKILL)
         self._process.kill()
-        self._process.wait()
+
+    def kill(self) -> None:
+        """Sends SIGKILL and waits for the process to exit."""
+        self.send_kill()
+        self.wait()
 
     def terminate(self, timeout: float) -> int:
         """Sends SIGTERM, waits for the process to exit and returns its exit code.

@@ -11,18 +11,19 @@ import socket
 import ssl
 from collections import deque
 from collections.abc import AsyncIterator, Callable, Collection
-from typing import TypeAlias
+from typing import TYPE_CHECKING, TypeAlias
 
 from kvcluster.client.directory import Address
-from kvcluster.testing.reply_faults import PendingCommands, ReplyFault
+from kvcluster.testing.command_faults import CommandFaults
 from kvcluster.testing.tcp_proxy import TcpProxy, closing, dial, dropping_packets, running
 from kvcluster.testing.waiting import WAIT_SECONDS
 
+if TYPE_CHECKING:
+    from kvcluster.testing.conversation import Conversation
+
 _Streams: TypeAlias = tuple[asyncio.StreamReader, asyncio.StreamWriter]
 _POLL_SECONDS = 0.02
-# Also limits the length of a line, such as an error reply.
 _BUFFER_BYTES = 1 << 20
-_VALUES_PER_ELEMENT = {b"*": 1, b"~": 1, b">": 1, b"%": 2}
 
 
 class ClientProxy(TcpProxy):
@@ -41,6 +42,7 @@ class ClientProxy(TcpProxy):
     def __init__(
         self,
         choose_node: Callable[[], Address | None],
+        faults: CommandFaults,
         accept_tls: ssl.SSLContext | None = None,
         dial_tls: ssl.SSLContext | None = None,
     ) -> None:
@@ -48,16 +50,12 @@ class ClientProxy(TcpProxy):
         self._choose_node = choose_node
         self._accept_tls = accept_tls
         self._dial_tls = dial_tls
-        self._faults: list[ReplyFault] = []
+        self._faults = faults
         self._targets: dict[socket.socket, Address] = {}
         self._cut_count = 0
         self._silenced = contextlib.ExitStack()
         self.delay_seconds = 0.0
         self.port = self._call(self._listen(self._serve))
-
-    def lose_reply(self, fault: ReplyFault) -> None:
-        """Closes a connection in place of the next reply that matches."""
-        self._loop.call_soon_threadsafe(self._faults.append, fault)
 
     def silence(self, *, new: bool) -> None:
         """Drops the packets of all open connections, and those of new ones if `new` is set."""
@@ -65,7 +63,6 @@ class ClientProxy(TcpProxy):
 
     def heal(self) -> None:
         """Clears all faults, and closes the silenced connections."""
-        self._loop.call_soon_threadsafe(self._faults.clear)
         self.delay_seconds = 0.0
         self._silenced.close()
 
@@ -101,11 +98,12 @@ class ClientProxy(TcpProxy):
             from_node, to_node = await stack.enter_async_context(
                 _streams(await dial(node), self._dial_tls, server_name=node[0])
             )
-            pending = PendingCommands()
+            from kvcluster.testing.conversation import Conversation  # Requires the native module.
+
+            talk = Conversation(self._faults)
             output = _DelayedWriter(to_client)
-            async with running(_forward_commands(pending, from_client, to_node)):
-                with contextlib.suppress(asyncio.IncompleteReadError):
-                    await self._forward_replies(pending, from_node, output)
+            async with running(_forward_commands(talk, from_client, to_node)):
+                await self._forward_replies(talk, from_node, output)
             await output.flush()
 
     async def _wait_for_node(self) -> Address:
@@ -119,27 +117,17 @@ class ClientProxy(TcpProxy):
                 await asyncio.sleep(_POLL_SECONDS)
 
     async def _forward_replies(
-        self, pending: PendingCommands, reader: asyncio.StreamReader, output: _DelayedWriter
+        self, talk: Conversation, reader: asyncio.StreamReader, output: _DelayedWriter
     ) -> None:
-        """Returns when the node closes the connection or a reply is lost."""
-        while data := await reader.read(1 if pending.can_pair else _BUFFER_BYTES):
-            if pending.can_pair:
-                reply = await _read_value(data + await reader.readuntil(), reader)
-                if self._trigger_fault(pending.complete(reply[0])):
-                    # Otherwise the rest of a pipeline would race with the client's next attempt.
-                    while pending.is_reply_due:
-                        pending.complete((await _read_value(await reader.readuntil(), reader))[0])
-                    return
-                data = b"".join(reply)
-            await output.write(data, self.delay_seconds)
-
-    def _trigger_fault(self, commands: list[str]) -> bool:
-        for fault in self._faults:
-            if any(map(fault.matches, commands)):
-                self._faults.remove(fault)
-                fault.on_loss(commands[0])
-                return True
-        return False
+        """Returns when the node closes the connection or a message is lost."""
+        while not talk.is_lost and (data := await reader.read(_BUFFER_BYTES)):
+            talk.replies.feed(data)
+            while True:
+                data, fault = talk.take_replies()
+                await output.write(data, self.delay_seconds)
+                if fault is None:
+                    break
+                await asyncio.to_thread(fault.run)
 
 
 class _DelayedWriter:
@@ -195,34 +183,20 @@ async def _open_as_server(connection: socket.socket) -> _Streams:
 
 
 async def _forward_commands(
-    pending: PendingCommands, reader: asyncio.StreamReader, writer: asyncio.StreamWriter
+    talk: Conversation, reader: asyncio.StreamReader, writer: asyncio.StreamWriter
 ) -> None:
     try:
-        while True:
-            parts = await _read_value(await reader.readuntil(), reader)
-            is_inline = not parts[0].startswith(b"*")
-            pending.add(parts[0].split() if is_inline else parts[2::2])
-            writer.write(b"".join(parts))
-            await writer.drain()
+        while not talk.is_lost and (data := await reader.read(_BUFFER_BYTES)):
+            talk.requests.feed(data)
+            while True:
+                data, fault = talk.take_requests()
+                writer.write(data)
+                await writer.drain()
+                if fault is None:
+                    break
+                await asyncio.to_thread(fault.run)
     finally:
         if writer.can_write_eof():
             writer.write_eof()  # A client that half-closes still gets its replies.
         else:
             writer.close()
-
-
-async def _read_value(line: bytes, reader: asyncio.StreamReader) -> list[bytes]:
-    """Reads the RESP value that starts with `line`. Returns its lines and strings unchanged."""
-    parts = []
-    missing = 1
-    while True:
-        parts.append(line)
-        kind, length = line[:1], line[1:].rstrip()
-        if length.isdigit() and kind in b"$=":
-            parts.append(await reader.readexactly(int(length) + len(b"\r\n")))
-        elif length.isdigit() and kind in _VALUES_PER_ELEMENT:
-            missing += int(length) * _VALUES_PER_ELEMENT[kind]
-        missing -= 1
-        if missing == 0:
-            return parts
-        line = await reader.readuntil()

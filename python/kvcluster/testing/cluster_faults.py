@@ -1,22 +1,19 @@
-"""Network and disk fault injection for a local cluster."""
+"""Network and disk fault injection for a cluster."""
 
 from __future__ import annotations
 
 import itertools
-import threading
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 
+from kvcluster.testing.cluster_parts import Disk, Link, Links
 from kvcluster.testing.cluster_processes import ClusterProcesses
-from kvcluster.testing.disk_faults import DiskCounters, DiskFaults, Operation, When
+from kvcluster.testing.disk_faults import DiskCounters, Operation, When
 from kvcluster.testing.link_faults import LinkQuality
-from kvcluster.testing.link_proxy import Link, LinkProxy
-from kvcluster.testing.namespaces import NamespaceNetwork
-from kvcluster.testing.reply_faults import ReplyFault
 from kvcluster.text.wording import format_list, nodes
 
 
 class ClusterFaults(ClusterProcesses):
-    """The network and disk methods of `LocalCluster`.
+    """The network and disk faults of a cluster.
 
     A link is a `(source, target)` pair of node IDs, and `links=None` selects all links. Link faults
     do not affect direct client connections. All methods raise `ValueError` with `faults=False`.
@@ -29,7 +26,7 @@ class ClusterFaults(ClusterProcesses):
 
     def __init__(self, ids: Iterable[int]) -> None:
         super().__init__(ids)
-        self._links: LinkProxy | NamespaceNetwork | None = None
+        self._disks: Mapping[int, Disk] = {}
         self._injected_before_full: dict[int, int] = {}
         self._disk_faults_error = "start the cluster with faults=True"
 
@@ -106,64 +103,6 @@ class ClusterFaults(ClusterProcesses):
         scope = "all links" if selected is None else f"links {format_list(pairs)}"
         self._record(0, "degraded", f"{scope}: {quality}")
 
-    def arrivals(self, source: int, target: int) -> list[float]:
-        """Returns the `time.monotonic()` of the last 1000 deliveries. Requires the proxy."""
-        links = self._peer_links()
-        if isinstance(links, NamespaceNetwork):
-            raise ValueError("arrival times require network='proxy'")
-        return links.arrivals(source, target)
-
-    def lose_next_reply(self, command: str | None = None) -> threading.Event:
-        """Lets a command through `url` succeed, and closes its connection instead of replying.
-
-        Each call loses one reply. A command in a transaction loses the reply to `EXEC`. Errors and
-        aborted transactions are reported as usual, and leave the fault pending. A connection that
-        has subscribed, or sent `MONITOR` or `CLIENT REPLY`, never loses a reply.
-
-        Args:
-            command: Name of the command as it is sent, such as `INCRBY`. The default is any command
-                except those that libraries send on their own, such as `HELLO`, `CLIENT` and `PING`.
-
-        Returns:
-            An event that is set when the reply is lost, before the client can notice.
-        """
-        self._require_links()
-        lost = threading.Event()
-
-        def on_loss(name: str) -> None:
-            self._record(0, "lost_reply", f"reply to {name} lost")
-            lost.set()
-
-        self._client_proxy().lose_reply(ReplyFault(command, on_loss))
-        return lost
-
-    def cut_connections(self) -> None:
-        """Closes all connections to `url`. Clients can reconnect at once."""
-        self._require_links()
-        self._client_proxy().cut_all()
-        self._record(0, "cut_connections", "client connections cut")
-
-    def delay_connections(self, ms: float) -> None:
-        """Delays each reply and message on the connections to `url`, preserving order."""
-        if ms < 0:
-            raise ValueError("a delay must not be negative")
-        self._require_links()
-        self._client_proxy().delay_seconds = ms / 1000
-        self._record(0, "delayed_connections", f"replies to clients take {ms:g} ms longer")
-
-    def silence_connections(self, *, new: bool = True) -> None:
-        """Drops all packets to `url`, as if its host had died. No connection is closed.
-
-        `heal` closes the silenced connections, as a restarted host would.
-
-        Args:
-            new: Also let new connections time out. With False they succeed, as they do once a
-                load balancer has replaced the dead host.
-        """
-        self._require_links()
-        self._client_proxy().silence(new=new)
-        self._record(0, "silenced_connections", "client connections silenced")
-
     def heal_links(self) -> None:
         """Clears the faults of all links."""
         self._peer_links().heal()
@@ -171,9 +110,10 @@ class ClusterFaults(ClusterProcesses):
         self._record(0, "healed", "network healed")
 
     def heal(self) -> None:
-        """Clears all link, connection and disk faults. Does not restart or resume nodes."""
-        self._require_links().heal()
+        """Clears all active and pending faults. Does not restart or resume nodes."""
+        self._require_faults().heal()
         self._cut_links = frozenset()
+        self._command_faults.clear()
         if self._proxy is not None:
             self._proxy.heal()
         for disk in self._disks.values():
@@ -183,8 +123,10 @@ class ClusterFaults(ClusterProcesses):
     def recover(self) -> None:
         """Clears all faults, resumes or restarts each node and waits for convergence.
 
-        Tests that share a cluster call it between them. Raises like `wait_for`.
+        Tests that share a cluster call it between them. It first calls `check_faults`, and raises
+        like `wait_for`.
         """
+        self.check_faults()
         self._injected_before_full.clear()
         if self._links is not None:
             self.heal()
@@ -198,22 +140,14 @@ class ClusterFaults(ClusterProcesses):
         self.wait_for_leader()
         self.wait_for_convergence()
 
-    def disk(self, node: int) -> DiskFaults:
-        """Returns the node's disk fault injector, for finer control than the methods below."""
-        if node not in self.ids:
-            raise ValueError(f"there is no node {node}")
-        if node not in self._disks:
-            raise ValueError(f"disk faults are disabled: {self._disk_faults_error}")
-        return self._disks[node]
-
     def slow_disk(self, node: int, ms: float) -> None:
         """Adds `ms` to each of the node's syncs."""
-        self.disk(node).slow(sync_ms=ms)
+        self._disk(node).slow(sync_ms=ms)
         self._record(node, "slow_disk", f"each sync of node {node} takes {ms} ms longer")
 
     def hang_disk(self, node: int) -> None:
         """Blocks the node's syncs until `heal_disk`. A leader then steps down."""
-        self.disk(node).hang()
+        self._disk(node).hang()
         self._record(node, "hung_disk", f"syncs of node {node} hang")
 
     def fill_disk(self, node: int, *, free_bytes: int = 0) -> None:
@@ -222,12 +156,12 @@ class ClusterFaults(ClusterProcesses):
         The node refuses writes that grow the data. If it runs out of space, it exits with code 5.
         """
         self._injected_before_full.setdefault(node, self.disk_counters(node).injected)
-        self.disk(node).fill(free_bytes=free_bytes)
+        self._disk(node).fill(free_bytes=free_bytes)
         self._record(node, "full_disk", f"disk of node {node} has {free_bytes} bytes free")
 
     def free_disk(self, node: int) -> None:
         """Reverts `fill_disk`, and restarts the node if it has run out of space meanwhile."""
-        self.disk(node).free()
+        self._disk(node).free()
         self._record(node, "freed_disk", f"disk of node {node} is no longer full")
         # A node that is still running after a failed write may be about to exit.
         injected = self.disk_counters(node).injected
@@ -238,17 +172,12 @@ class ClusterFaults(ClusterProcesses):
         self, node: int, *, operations: Operation = Operation.SYNC, file: str = "*"
     ) -> None:
         """Fails the node's next matching operation with EIO. The node exits and needs `restart`."""
-        self.disk(node).fail(operations, file=file)
+        self._disk(node).fail(operations, file=file)
         self._record(node, "broken_disk", f"next {operations.name} of node {node} fails with EIO")
-
-    def shorten_writes(self, node: int, *, every: int = 1, file: str = "*") -> None:
-        """Turns one in `every` writes into a short write of half its length."""
-        self.disk(node).shorten(file=file, every=every, times=None)
-        self._record(node, "short_writes", f"1 in {every} writes of node {node} is short")
 
     def heal_disk(self, node: int) -> None:
         """Clears the node's active and pending disk faults."""
-        self.disk(node).heal()
+        self._disk(node).heal()
         self._record(node, "healed_disk", f"disk of node {node} healed")
 
     def crash_at(
@@ -261,7 +190,7 @@ class ClusterFaults(ClusterProcesses):
         when: When = When.BEFORE,
     ) -> None:
         """Kills the node before, during or after its `number`th matching operation from now."""
-        self.disk(node).kill_at(number, kinds=operations, file=file, when=when)
+        self._disk(node).kill_at(number, kinds=operations, file=file, when=when)
         self._record(
             node,
             "crash_planned",
@@ -270,22 +199,29 @@ class ClusterFaults(ClusterProcesses):
 
     def disk_counters(self, node: int) -> DiskCounters:
         """Returns the node's disk operation counts since the cluster started."""
-        return self.disk(node).counters()
+        return self._disk(node).counters()
 
     def _cut(self, links: set[Link]) -> None:
         self._peer_links().cut(links)
         self._cut_links |= links
         self._disconnect_lost_nodes()
 
-    def _peer_links(self) -> LinkProxy | NamespaceNetwork:
+    def _peer_links(self) -> Links:
         if len(self.ids) == 1:
             raise ValueError("a single node has no links")
-        return self._require_links()
+        return self._require_faults()
 
-    def _require_links(self) -> LinkProxy | NamespaceNetwork:
-        if self._links is None:
-            raise ValueError("link faults are disabled: start the cluster with faults=True")
-        return self._links
+    def _disk(self, node: int) -> Disk:
+        if node not in self.ids:
+            raise ValueError(f"there is no node {node}")
+        if node not in self._disks:
+            raise ValueError(f"disk faults are disabled: {self._disk_faults_error}")
+        return self._disks[node]
+
+    def _unfired_faults(self) -> list[str]:
+        disks = self._disks.items()
+        on_disks = [f"{fault} of node {node}" for node, disk in disks for fault in disk.unfired]
+        return super()._unfired_faults() + on_disks
 
 
 def _format_groups(parts: Iterable[Sequence[int]]) -> str:

@@ -1,12 +1,12 @@
-"""Inspecting the nodes of a local cluster and waiting for conditions."""
+"""Inspecting the nodes of a cluster and waiting for conditions."""
 
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Callable, Iterable
-from dataclasses import dataclass
-from pathlib import Path
-from typing import Any, TypeVar
+import time
+from abc import ABC, abstractmethod
+from collections.abc import Callable, Iterable, Mapping
+from typing import Any, NamedTuple, TypeVar
 
 import redis
 from redis.backoff import NoBackoff
@@ -15,40 +15,38 @@ from redis.retry import Retry
 
 from kvcluster.asyncio import Client as AsyncClient
 from kvcluster.client import replies
+from kvcluster.client.directory import Address
 from kvcluster.client.error_reply import ErrorReply
 from kvcluster.client.redis_versions import NO_DRIVER_INFO, read_response
-from kvcluster.client.replies import Checksums, KeyValue, Member, NodeStatus, StateHash, text
+from kvcluster.client.replies import KeyValue, Member, NodeStatus, text
 from kvcluster.client.sync import Client
-from kvcluster.errors import Corruption, KvError, NodeFailed, Timeout, Unavailable, from_reply
-from kvcluster.process.node import NodeProcess, NodeSpec
-from kvcluster.process.timeline import Event, read_log, summary_text
+from kvcluster.errors import KvError, NodeFailed, Timeout, Unavailable, from_reply
+from kvcluster.process.timeline import Event
+from kvcluster.testing.cluster_parts import Process
 from kvcluster.testing.waiting import WAIT_SECONDS, attach_note, wait_until
-from kvcluster.text.wording import by_node, format_list, nodes
+from kvcluster.text.wording import format_list, nodes
 
 T = TypeVar("T")
 # A query that gets no reply in this time is repeated on a new connection.
 _ATTEMPT_SECONDS = 5.0
-_FULL_HASH_ATTEMPT_SECONDS = 60.0
 
 
-@dataclass(frozen=True, slots=True)
-class CommonHash(StateHash):
-    """The result of `assert_hashes_equal`. Its `nodes` are the IDs of the nodes with this hash."""
+class Progress(NamedTuple):
+    """The part of a node's status that the waits poll."""
 
-    nodes: list[int]
+    is_leader: bool
+    term: int
+    applied_index: int
+    last_index: int
+    durable_index: int
 
 
 class _NoReplyError(Unavailable):
     """A running node did not reply to a query."""
 
 
-def _common_index(results: Iterable[Checksums | StateHash]) -> int | None:
-    indexes = {result.index for result in results}
-    return indexes.pop() if len(indexes) == 1 else None
-
-
-class ClusterView:
-    """The read-only methods of `LocalCluster`.
+class ClusterView(ABC):
+    """The read-only methods of `LocalCluster` and `SimulatedCluster`.
 
     A `node` argument is a node ID, and an unknown ID raises `ValueError`. Timeouts are in seconds.
 
@@ -57,22 +55,20 @@ class ClusterView:
 
     Attributes:
         ids: IDs of the current members.
-        directory: Location of the data directories and logs.
         client_options: The redis-py options (password, TLS) needed to connect to the nodes.
     """
 
     def __init__(self, ids: Iterable[int]) -> None:
         self.ids = list(ids)
-        self.directory = Path()
         self.client_options: dict[str, Any] = {}
-        self._specs: dict[int, NodeSpec] = {}
-        self._processes: dict[int, NodeProcess] = {}
+        self._addresses: dict[int, Address] = {}  # Of current and former members.
+        self._processes: Mapping[int, Process] = {}
         self._actions: list[Event] = []
         self._probes: dict[int, redis.Redis] = {}
         self._query_errors: dict[int, str] = {}  # A successful query removes the entry.
         self._cut_links: frozenset[tuple[int, int]] = frozenset()
         self._past_failures: list[str] = []  # Of replaced processes, and not yet reported.
-        self._reported: set[NodeProcess] = set()
+        self._reported: set[Process] = set()
 
     @property
     def password(self) -> str | None:
@@ -91,27 +87,15 @@ class ClusterView:
 
     def address(self, node: int) -> str:
         """Returns the node's client address as `host:port`."""
-        return f"{self._spec(node).host}:{self.port(node)}"
+        return "{}:{}".format(*self._address(node))
 
     def port(self, node: int) -> int:
         """Returns the node's client port."""
-        return self._spec(node).port
-
-    def pid(self, node: int) -> int:
-        """Returns the ID of the node's most recent process."""
-        return self._process(node).pid
-
-    def log(self, node: int) -> Path:
-        """Returns the node's log file. Restarts append to it."""
-        return self._spec(node).log
+        return self._address(node)[1]
 
     def exit_code(self, node: int) -> int | None:
         """Returns the node's exit code: None while it runs, or -N if signal N killed it."""
         return self._process(node).exit_code
-
-    def data_dir(self, node: int) -> Path:
-        """Returns the node's data directory."""
-        return self._spec(node).data_dir
 
     def client(self, **options: Any) -> Client:
         """Returns a new `kvcluster.Client` with the given options. The caller closes it."""
@@ -124,7 +108,7 @@ class ClusterView:
     def node_client(self, node: int, **options: Any) -> redis.Redis:
         """Returns a plain redis-py client for one node, without retries. The caller closes it."""
         options = {"retry": Retry(NoBackoff(), 0), **self.client_options, **options}
-        return redis.Redis(*self._spec(node).address, **options)
+        return redis.Redis(*self._address(node), **options)
 
     def status(self, node: int, *, timeout: float = WAIT_SECONDS) -> NodeStatus:
         """Returns the node's `KV.STATUS`. With `timeout=0`, the node is asked once."""
@@ -141,8 +125,8 @@ class ClusterView:
 
     def leader(self) -> int | None:
         """Asks each node once. Returns the leader's ID, or None if none is ready to serve."""
-        leaders = [status for status in self.statuses(timeout=0).values() if status.is_leader]
-        return max(leaders, key=lambda status: status.term).id if leaders else None
+        leaders = [(each.term, node) for node, each in self._progress().items() if each.is_leader]
+        return max(leaders)[1] if leaders else None
 
     def followers(self) -> list[int]:
         """Waits for a leader and returns the IDs of the other running nodes."""
@@ -157,15 +141,6 @@ class ClusterView:
         """Returns the fields of the node's `INFO` as strings."""
         lines = text(self._query(node, ["INFO"])).splitlines()
         return dict(line.split(":", 1) for line in lines if ":" in line)
-
-    def hash(self, node: int) -> Checksums:
-        """Returns the node's checksums (`KV.HASH`). The call is cheap enough to poll."""
-        return replies.checksums(self._query(node, ["KV.HASH"]))
-
-    def full_hash(self, node: int) -> StateHash:
-        """Returns the state hash (`KV.HASH FULL`). The node blocks while it reads all its data."""
-        reply = self._query(node, ["KV.HASH", "FULL"], attempt_timeout=_FULL_HASH_ATTEMPT_SECONDS)
-        return replies.state_hash(reply)
 
     def local_range(self, node: int, start: str = "", end: str = "") -> list[KeyValue]:
         """Reads a key range from the node's own state, which may lag behind the leader."""
@@ -201,10 +176,11 @@ class ClusterView:
 
     def attach_timeline(self, error: BaseException) -> None:
         """Adds the faults, elections, failed queries and failed nodes to the notes of `error`."""
-        timeline = summary_text(self.timeline()).rstrip()
-        attach_note(error, f"The timeline of the cluster in {self.directory}:\n", timeline)
+        attach_note(error, *self._report())
         for node, message in self._query_errors.copy().items():
-            attach_note(error, f"The last query to port {self._specs[node].port} failed: ", message)
+            attach_note(
+                error, f"The last query to port {self._addresses[node][1]} failed: ", message
+            )
         for failure in self._failures():
             if failure not in str(error):
                 attach_note(error, failure, "")
@@ -223,7 +199,7 @@ class ClusterView:
     def dismiss_failures(self) -> None:
         """Treats all exits so far as expected, so that they raise no `NodeFailed`."""
         self._past_failures.clear()
-        for process in self._processes.copy().values():
+        for process in dict(self._processes).values():
             if not process.running:
                 process.expected_codes.add(process.wait())
 
@@ -266,63 +242,46 @@ class ClusterView:
         """
 
         def converged() -> int | None:
-            statuses = self.statuses(timeout=0).values()
-            indexes = {index for s in statuses for index in (s.applied_index, s.last_index)}
-            indexes |= {replies.mapping(s.fields["raft"])["durable_index"] for s in statuses}
-            all_responded = len(statuses) >= len(self.running)
+            progress = self._progress().values()
+            indexes = {
+                index
+                for each in progress
+                for index in (each.applied_index, each.last_index, each.durable_index)
+            }
+            all_responded = len(progress) >= len(self.running)
             self.assert_no_node_failed()
             return indexes.pop() if all_responded and len(indexes) == 1 else None
 
         return self.wait_for(converged, what="waiting for convergence", timeout=timeout)
 
-    def assert_hashes_equal(self, *, timeout: float = WAIT_SECONDS) -> CommonHash:
-        """Waits until all running nodes are at one index and returns their common state hash.
-
-        Each node hashes all its data with BLAKE2b. This is repeated only if the data changes or a
-        node fails to respond during the comparison. The result names the nodes that were compared.
-
-        Raises:
-            NodeFailed: A node exited unexpectedly.
-            Corruption: Two nodes differ in their checksums or state hashes.
-            Timeout: The nodes did not converge.
-        """
-        self.wait_for_convergence(timeout=timeout)
-        what = "waiting for state hashes at one index"
-        return self.wait_for(self._common_hash, what=what, timeout=timeout)
-
     def timeline(self) -> list[Event]:
         """Returns the injected faults and the events of all current and former nodes, by time."""
-        logged = [event for spec in self._specs.values() for event in read_log(spec.log)]
-        return sorted(self._actions + logged)
+        return sorted(self._actions + self._logged_events())
 
-    def _common_hash(self) -> CommonHash | None:
-        """Returns None if the nodes cannot be compared yet."""
-        sums = self._from_each(self.hash)
-        if (index := _common_index(sums.values())) is None:
-            return None
-        if len(set(sums.values())) > 1:
-            short = {n: f"state {s.state:.16}, history {s.history:.16}" for n, s in sums.items()}
-            raise Corruption(f"the checksums differ at index {index}: {by_node(short)}")
-        hashes = self._from_each(self.full_hash)
-        self.assert_no_node_failed()
-        # An election advances the index without changing a record.
-        if len({each.state for each in hashes.values()}) == 1:
-            first = next(iter(hashes.values()))
-            return CommonHash(first.index, first.state, first.keys, sorted(hashes))
-        if (index := _common_index(hashes.values())) is None:
-            return None
-        short = {node: f"hash {each.state:.16}" for node, each in hashes.items()}
-        raise Corruption(f"the state hashes differ at index {index}: {by_node(short)}")
+    @abstractmethod
+    def _logged_events(self) -> list[Event]: ...
 
-    def _from_each(self, query: Callable[[int], T]) -> dict[int, T]:
-        """Returns the result of every running node, or no results."""
-        try:
-            return {node: query(node) for node in self.running}
-        except Unavailable:  # A node is paused, has exited or stays silent.
-            return {}
+    @abstractmethod
+    def _report(self) -> tuple[str, str]:
+        """Returns the title and the text of the timeline that a failure shows."""
+
+    def _record(self, node: int, name: str, message: str) -> None:
+        self._actions.append(Event(time.time(), 0, name, message, {"peer": node}))
+
+    def _progress(self, among: Iterable[int] | None = None) -> dict[int, Progress]:
+        """Asks these nodes, or all nodes, once. Omits those that do not reply."""
+        progress = {}
+        for node in self._active() if among is None else among:
+            with contextlib.suppress(KvError, ValueError):  # It is starting, exiting or removed.
+                status = self.status(node, timeout=0)
+                durable = replies.mapping(status.fields["raft"])["durable_index"]
+                progress[node] = Progress(
+                    status.is_leader, status.term, status.applied_index, status.last_index, durable
+                )
+        return progress
 
     def _active(self) -> list[int]:
-        processes = self._processes.copy()
+        processes = dict(self._processes)
         return [node for node, each in processes.items() if each.running and not each.paused]
 
     def _with_majority(self) -> list[int]:
@@ -334,15 +293,16 @@ class ClusterView:
 
         return [node for node in active if reached_by(node) > len(self.ids) // 2]
 
-    def _spec(self, node: int) -> NodeSpec:
+    def _address(self, node: int) -> Address:
         if node not in self.ids:
             raise ValueError(f"there is no node {node}: the IDs are {format_list(self.ids)}")
-        if node not in self._specs:
+        if node not in self._addresses:
             raise ValueError("the cluster was not started: use a with statement or call start()")
-        return self._specs[node]
+        return self._addresses[node]
 
-    def _process(self, node: int) -> NodeProcess:
-        return self._processes[self._spec(node).id]
+    def _process(self, node: int) -> Process:
+        self._address(node)
+        return self._processes[node]
 
     def _probe(self, node: int) -> redis.Redis:
         """Returns the client for queries. Its minimal handshake keeps the node's metrics clean."""
@@ -408,7 +368,7 @@ class ClusterView:
         return results
 
     def _failures(self) -> list[str]:
-        current = [process.failure for process in self._processes.copy().values()]
+        current = [process.failure for process in dict(self._processes).values()]
         return [*self._past_failures, *filter(None, current)]
 
     def _summary(self) -> str:

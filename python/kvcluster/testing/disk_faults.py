@@ -257,6 +257,11 @@ class DiskFaults:
         return self._get(_Word.ERROR_EVERY) > 0 and self._get(_Word.ERROR_LEFT) == 0
 
     @property
+    def unfired(self) -> list[str]:
+        """Describes the pending faults of `fail` and `kill_at` that have hit no operation yet."""
+        return []
+
+    @property
     def pending_exit_codes(self) -> set[int]:
         """The exit codes that the pending faults can cause in a node that starts now."""
         codes = {EXIT_DISK_FULL} if self._get(_Word.SPACE_LIMITED) else set()

@@ -13,13 +13,12 @@ from collections import deque
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 from functools import partial
-from typing import TypeAlias
 
 from kvcluster.client.directory import Address
+from kvcluster.testing.cluster_parts import Link
 from kvcluster.testing.link_faults import NO_FAULTS, Channel, LinkQuality
 from kvcluster.testing.tcp_proxy import TcpProxy, closing, dial, running
 
-Link: TypeAlias = tuple[int, int]
 # A full queue applies backpressure to the sender.
 _MAX_QUEUED_CHUNKS = 64
 _MAX_ARRIVALS = 1000

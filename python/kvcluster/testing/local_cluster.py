@@ -13,17 +13,16 @@ from pathlib import Path
 from types import MappingProxyType
 from typing import Literal
 
-from kvcluster.client import replies
 from kvcluster.client.directory import Address
-from kvcluster.errors import NodeFailed, Unavailable
+from kvcluster.errors import NodeFailed
 from kvcluster.native.binaries import find_binary
 from kvcluster.process.node import plan_node
 from kvcluster.process.ports import ReservedPort
 from kvcluster.process.timeline import timeline_text
-from kvcluster.testing.cluster_faults import ClusterFaults
 from kvcluster.testing.disk_faults import LIBRARY, DiskFaults
 from kvcluster.testing.guard import Guard
 from kvcluster.testing.link_proxy import LinkProxy
+from kvcluster.testing.local_nodes import LocalNodes
 from kvcluster.testing.namespaces import NamespaceNetwork
 from kvcluster.testing.waiting import WAIT_SECONDS
 
@@ -31,7 +30,7 @@ from kvcluster.testing.waiting import WAIT_SECONDS
 open_clusters: list[LocalCluster] = []
 
 
-class LocalCluster(ClusterFaults):
+class LocalCluster(LocalNodes):
     """Runs a cluster and injects process, network and disk faults.
 
     >>> with LocalCluster(nodes=3) as cluster, cluster.client() as client:  # doctest: +SKIP
@@ -166,6 +165,7 @@ class LocalCluster(ClusterFaults):
                 process.kill()
             if error is None:
                 self.assert_no_node_failed()
+                self.check_faults()
             elif not isinstance(error, KeyboardInterrupt):
                 self.attach_timeline(error)
         except NodeFailed as failure:
@@ -175,6 +175,7 @@ class LocalCluster(ClusterFaults):
             self._release()
 
     def _release(self) -> None:
+        self._command_faults.clear()
         self._close_url()  # Its proxy uses the probes.
         for probe in self._probes.values():
             probe.close()
@@ -194,89 +195,15 @@ class LocalCluster(ClusterFaults):
                 self._guard.close()  # Removes the temporary directory
                 self._guard = None
 
-    def add_node(self, *, replaces: int | None = None, timeout: float = WAIT_SECONDS) -> int:
-        """Starts a new node, waits until it is a voter and returns its ID.
-
-        Args:
-            replaces: Member to remove once the new node has caught up.
-
-        Raises:
-            ValueError: The cluster uses network namespaces.
-            Timeout: The node is not a voter yet. It keeps trying to join.
-        """
-        node = self.start_joining(replaces=replaces)
-        self.wait_for(
-            lambda: self.membership_changed(joined=node, left=replaces),
-            what=f"waiting for node {node} to become a voter",
-            timeout=timeout,
-        )
-        self._wait_for_commit(timeout)
-        if replaces is not None:
-            self.wait_for_removal(replaces, timeout=timeout)
-        return node
-
-    def start_joining(self, *, replaces: int | None = None) -> int:
-        """Like `add_node`, but returns immediately. Poll `membership_changed` for completion."""
+    def _plan_joining(self, node: int, replaces: int | None) -> None:
         if isinstance(self._links, NamespaceNetwork):
             raise ValueError("cannot add a node to a cluster with network='namespaces'")
         members = [
             f"{host}:{port}" for host, port in map(self._peer_addresses.__getitem__, self.running)
         ]
-        node = max(self._specs) + 1  # A removed node keeps its directory.
         self._reserve_ports([node])
-        self.ids.append(node)
         flags = {"join": ",".join(members)}
         self._plan(node, flags if replaces is None else {**flags, "replaces": replaces})
-        self._record(node, "added", f"node {node} joins")
-        self._launch(node)
-        return node
-
-    def remove_node(self, node: int, *, timeout: float = WAIT_SECONDS) -> None:
-        """Removes the node from the cluster and waits for it to exit. Raises like `wait_for`."""
-        self._process(node)
-        self._record(node, "removed", f"removal of node {node} requested")
-        with self.client(timeout=timeout) as client:
-            client.execute_command("KV.MEMBER", "REMOVE", node)
-        self.wait_for(
-            lambda: self.membership_changed(left=node),
-            what=f"waiting for the removal of node {node}",
-            timeout=timeout,
-        )
-        self._wait_for_commit(timeout)
-        self.wait_for_removal(node, timeout=timeout)
-
-    def _wait_for_commit(self, timeout: float) -> None:
-        """A leader lists a configuration before it commits, and refuses changes until then."""
-        last = max((each.last_index for each in self.statuses().values()), default=0)
-        self.wait_for(
-            lambda: any(
-                each.is_leader and each.commit_index >= min(last, each.last_index)
-                for each in self.statuses(timeout=0).values()
-            ),
-            what="waiting for the membership change to commit",
-            timeout=timeout,
-        )
-
-    def membership_changed(self, *, joined: int | None = None, left: int | None = None) -> bool:
-        """Returns whether a leader lists `joined` as a voter and no longer lists `left`."""
-        if (leader := self.leader()) is None:
-            return False
-        try:
-            reply = self._query(leader, ["KV.MEMBER", "LIST"], timeout=0)
-        except Unavailable:
-            return False
-        roles = {member.id: member.role for member in replies.members(reply)}
-        return (joined is None or roles.get(joined) == "voter") and left not in roles
-
-    def wait_for_removal(self, node: int, *, timeout: float = WAIT_SECONDS) -> None:
-        """Waits for a removed member to exit and drops it from `ids`. Raises like `wait_for`."""
-        process = self._process(node)
-        what = f"waiting for node {node} to exit"
-        self.wait_for(lambda: not process.running, what=what, timeout=timeout)
-        self._after_exit(node)
-        self._remember_failure(node)
-        self.ids.remove(node)
-        self._processes.pop(node)
 
     def save_artifacts(self, destination: str | Path) -> None:
         """Saves the logs and the timeline to `destination`, unless `close` has removed the logs."""
@@ -348,6 +275,7 @@ class LocalCluster(ClusterFaults):
             prefix=namespaces.prefix(node) if namespaces is not None else (),
             flags={**self._flags, **flags},
         )
+        self._addresses[node] = self._specs[node].address
         self._prepare_disk(node)
 
     def _prepare_tls(self) -> None:

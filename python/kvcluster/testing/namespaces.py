@@ -13,9 +13,9 @@ import subprocess
 from collections.abc import Iterable
 
 from kvcluster.errors import NodeFailed
+from kvcluster.testing.cluster_parts import Link
 from kvcluster.testing.guard import Guard
 from kvcluster.testing.link_faults import NO_FAULTS, LinkQuality
-from kvcluster.testing.link_proxy import Link
 
 _MAX_SUBNET_ATTEMPTS = 20
 
