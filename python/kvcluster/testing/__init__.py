@@ -22,6 +22,8 @@ if TYPE_CHECKING:
     from kvcluster.native.history import History
     from kvcluster.process.timeline import Event
     from kvcluster.testing.chaos import ChaosOptions, run_chaos
+    from kvcluster.testing.cluster_commands import Trial
+    from kvcluster.testing.command_faults import CommandFault, CommandTarget, FaultNotFired
     from kvcluster.testing.link_faults import LinkQuality
     from kvcluster.testing.local_cluster import LocalCluster
     from kvcluster.testing.recorded_client import RecordedClient
@@ -35,6 +37,8 @@ else:
             "kvcluster.native.history": ["History"],
             "kvcluster.certificates": ["Authority"],
             "kvcluster.testing.chaos": ["ChaosOptions", "run_chaos"],
+            "kvcluster.testing.cluster_commands": ["Trial"],
+            "kvcluster.testing.command_faults": ["CommandFault", "CommandTarget", "FaultNotFired"],
             "kvcluster.testing.link_faults": ["LinkQuality"],
             "kvcluster.testing.local_cluster": ["LocalCluster"],
             "kvcluster.testing.recorded_client": ["RecordedClient"],
@@ -47,13 +51,17 @@ else:
 __all__ = [
     "Authority",
     "ChaosOptions",
+    "CommandFault",
+    "CommandTarget",
     "Event",
+    "FaultNotFired",
     "History",
     "LinkQuality",
     "LocalCluster",
     "NotLinearizable",
     "RecordedClient",
     "Sampler",
+    "Trial",
     "assert_linearizable",
     "run_chaos",
     "wait_until",

@@ -7,14 +7,17 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import functools
 import socket
 import ssl
+import threading
 from collections import deque
 from collections.abc import AsyncIterator, Callable, Collection
+from concurrent.futures import Future
 from typing import TYPE_CHECKING, TypeAlias
 
 from kvcluster.client.directory import Address
-from kvcluster.testing.command_faults import CommandFaults
+from kvcluster.testing.command_faults import CommandFault, CommandFaults
 from kvcluster.testing.tcp_proxy import TcpProxy, closing, dial, dropping_packets, running
 from kvcluster.testing.waiting import WAIT_SECONDS
 
@@ -32,6 +35,7 @@ class ClientProxy(TcpProxy):
     Args:
         choose_node: Returns the node for a new connection, or None to make it wait. An `OSError`
             closes the connection. Called from worker threads.
+        faults: The faults that are aimed at commands.
         accept_tls: TLS context for the connections from clients.
         dial_tls: TLS context for the connections to nodes.
 
@@ -46,11 +50,13 @@ class ClientProxy(TcpProxy):
         accept_tls: ssl.SSLContext | None = None,
         dial_tls: ssl.SSLContext | None = None,
     ) -> None:
+        from kvcluster.testing.conversation import Conversation  # Requires the native module.
+
         super().__init__("kvcluster-clients")
         self._choose_node = choose_node
         self._accept_tls = accept_tls
         self._dial_tls = dial_tls
-        self._faults = faults
+        self._new_conversation = functools.partial(Conversation, faults)
         self._targets: dict[socket.socket, Address] = {}
         self._cut_count = 0
         self._silenced = contextlib.ExitStack()
@@ -98,12 +104,11 @@ class ClientProxy(TcpProxy):
             from_node, to_node = await stack.enter_async_context(
                 _streams(await dial(node), self._dial_tls, server_name=node[0])
             )
-            from kvcluster.testing.conversation import Conversation  # Requires the native module.
-
-            talk = Conversation(self._faults)
+            talk = self._new_conversation()
+            stack.callback(talk.end)
             output = _DelayedWriter(to_client)
             async with running(_forward_commands(talk, from_client, to_node)):
-                await self._forward_replies(talk, from_node, output)
+                await self._forward_replies(talk, from_node, output, connection)
             await output.flush()
 
     async def _wait_for_node(self) -> Address:
@@ -117,17 +122,27 @@ class ClientProxy(TcpProxy):
                 await asyncio.sleep(_POLL_SECONDS)
 
     async def _forward_replies(
-        self, talk: Conversation, reader: asyncio.StreamReader, output: _DelayedWriter
+        self,
+        talk: Conversation,
+        reader: asyncio.StreamReader,
+        output: _DelayedWriter,
+        client: socket.socket,
     ) -> None:
         """Returns when the node closes the connection or a message is lost."""
         while not talk.is_lost and (data := await reader.read(_BUFFER_BYTES)):
             talk.replies.feed(data)
             while True:
                 data, fault = talk.take_replies()
-                await output.write(data, self.delay_seconds)
+                try:
+                    await output.write(data, self.delay_seconds)
+                except OSError:
+                    if not talk.has_late_request:
+                        raise
                 if fault is None:
                     break
-                await asyncio.to_thread(fault.run)
+                # The client must not notice a closed connection while the function runs.
+                is_pinned = fault.calls_function and client.fileno() >= 0
+                await _run(fault, client.dup() if is_pinned else contextlib.nullcontext())
 
 
 class _DelayedWriter:
@@ -141,7 +156,7 @@ class _DelayedWriter:
         if seconds or self._delayed:
             self._delayed.append(data)
             asyncio.get_running_loop().call_later(seconds, self._write_oldest)
-        else:
+        elif not self._writer.is_closing():
             self._writer.write(data)
         await self._writer.drain()
 
@@ -185,7 +200,7 @@ async def _open_as_server(connection: socket.socket) -> _Streams:
 async def _forward_commands(
     talk: Conversation, reader: asyncio.StreamReader, writer: asyncio.StreamWriter
 ) -> None:
-    try:
+    with contextlib.suppress(OSError):
         while not talk.is_lost and (data := await reader.read(_BUFFER_BYTES)):
             talk.requests.feed(data)
             while True:
@@ -194,9 +209,24 @@ async def _forward_commands(
                 await writer.drain()
                 if fault is None:
                     break
-                await asyncio.to_thread(fault.run)
-    finally:
-        if writer.can_write_eof():
-            writer.write_eof()  # A client that half-closes still gets its replies.
-        else:
-            writer.close()
+                await _run(fault, contextlib.nullcontext())
+    if writer.can_write_eof() and not talk.is_lost:
+        writer.write_eof()  # A client that half-closes still gets its replies.
+        return
+    while talk.has_late_request:
+        await asyncio.sleep(_POLL_SECONDS)
+    writer.close()
+
+
+async def _run(fault: CommandFault, resource: contextlib.AbstractContextManager[object]) -> None:
+    """Runs the fault in a thread of its own, which outlasts a cancellation and owns `resource`."""
+    ended: Future[None] = Future()
+    ended.set_running_or_notify_cancel()
+
+    def run() -> None:
+        with resource:
+            fault.run()
+        ended.set_result(None)
+
+    threading.Thread(target=run, name="kvcluster-fault", daemon=True).start()
+    await asyncio.wrap_future(ended)

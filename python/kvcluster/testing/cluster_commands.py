@@ -45,7 +45,6 @@ class ClusterCommands(ClusterUrl):
     def __init__(self, ids: Iterable[int]) -> None:
         super().__init__(ids)
         self._command_faults = CommandFaults(self._on_fault_fired)
-        self._warned: list[str] = []
 
     def on_command(
         self,
@@ -64,7 +63,8 @@ class ClusterCommands(ClusterUrl):
                 redis-py sends for them. The default is any command except those that libraries
                 send on their own, such as `HELLO`, `CLIENT` and `PING`.
             key: One of the command's keys.
-            count: The number of the matching command, counted from 1.
+            count: The number of the matching command, counted from 1 and including retries. If
+                several faults select one message, the oldest hits it and the others wait.
             client: The name of the connection, which is redis-py's option `client_name`.
         """
         self._require_faults()
@@ -121,10 +121,14 @@ class ClusterCommands(ClusterUrl):
         It also raises the exception of a function given to `before_reply`. `recover`, the end of
         the cluster and the end of each test call it. To withdraw a fault, call `heal` first.
         """
-        self._command_faults.raise_errors()
-        warned, self._warned = self._warned, self._unfired_faults()
-        if unfired := [fault for fault in self._warned if fault not in warned]:
-            message = f"a fault never fired: {'; '.join(unfired)}. Correct it, or call heal()"
+        faults = self._command_faults
+        faults.raise_errors()
+        reported, faults.reported = faults.reported, self._unfired_faults()
+        if unfired := [fault for fault in faults.reported if fault not in reported]:
+            message = (
+                f"a fault never fired: {'; '.join(unfired)}.{faults.hint} "
+                "Correct the fault, or withdraw it with heal()."
+            )
             warnings.warn(FaultNotFired(message), stacklevel=2)
 
     @abstractmethod
@@ -144,6 +148,7 @@ class ClusterCommands(ClusterUrl):
             return Trial(armed.command, None, error)
         finally:
             self._command_faults.cancel(armed)
+            armed.release()
         return Trial(armed.command, result, None)
 
     def _on_fault_fired(self, fault: CommandFault) -> None:

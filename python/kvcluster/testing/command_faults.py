@@ -9,6 +9,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import TypeAlias
 
+from kvcluster.client.request import LEADER_PROBE
 from kvcluster.text.wording import format_list
 
 # Libraries send these on their own, to prepare or check a connection, script or transaction.
@@ -16,11 +17,14 @@ _AUXILIARY = {
     *("AUTH", "CLIENT", "CLUSTER", "COMMAND", "CONFIG", "DISCARD", "ECHO", "HELLO", "INFO"),
     *("KV.HELLO", "KV.NODES", "KV.STATUS", "MULTI", "PING", "QUIT", "READONLY", "READWRITE"),
     *("RESET", "ROLE", "SCRIPT", "SELECT", "SENTINEL", "UNWATCH", "WATCH"),
+    "KV.MEMBER",  # `remove_node` sends it with `client()`.
 }
 # redis-py's methods of these names send another command.
 _SENT_AS = {"INCR": "INCRBY", "DECR": "DECRBY", "DELETE": "DEL", "EVAL": "EVALSHA"}
 _SHOWN_WORDS = 8
 _SHOWN_BYTES = 40
+# A node without a majority may never reply to a request that was released.
+_RELEASE_SECONDS = 5.0
 
 
 class FaultNotFired(UserWarning):
@@ -44,7 +48,7 @@ class Command:
     @property
     def is_auxiliary(self) -> bool:
         """Whether libraries send this command on their own, such as `HELLO` or `PING`."""
-        return self.name in _AUXILIARY
+        return self.name in _AUXILIARY or tuple(self.words[:2]) == LEADER_PROBE
 
     def __str__(self) -> str:
         shown = [
@@ -69,6 +73,7 @@ class CommandFault(threading.Event):
 
     Attributes:
         command: The command that the fault has hit, or None.
+        finished: Set once a held request has run, or a reply no longer waits.
     """
 
     def __init__(
@@ -77,6 +82,8 @@ class CommandFault(threading.Event):
         stage: Stage,
         outcome: str,
         delay: Callable[[threading.Event], object] | None = None,
+        *,
+        calls_function: bool = False,
     ) -> None:
         super().__init__()
         self.command: Command | None = None
@@ -84,6 +91,8 @@ class CommandFault(threading.Event):
         self.stage = stage
         self.outcome = outcome
         self.error: BaseException | None = None
+        self.calls_function = calls_function
+        self.finished = threading.Event()
         self._delay = delay
         self._released = threading.Event()
         self._matches_left = target.count
@@ -94,8 +103,10 @@ class CommandFault(threading.Event):
         return self._delay is None
 
     def release(self) -> None:
-        """Delivers a message that is held."""
+        """Delivers a message that is held. Waits up to 5 seconds for a held request to run."""
         self._released.set()
+        if self.is_set() and not self.is_loss:
+            self.finished.wait(_RELEASE_SECONDS)
 
     def run(self) -> None:
         """Blocks for as long as the message waits. The cluster calls it in a new thread."""
@@ -104,12 +115,18 @@ class CommandFault(threading.Event):
                 self._delay(self._released)
         except BaseException as error:  # This includes the outcomes of pytest.
             self.error = error
+        if self.stage is Stage.REPLY:
+            self.finished.set()
 
     def counts(self, commands: Sequence[Command]) -> Command | None:
-        """Counts one message. Returns the matching command if this is the message to hit."""
-        command = next(filter(self.target.matches, commands), None)
-        self._matches_left -= command is not None
-        return command if self._matches_left <= 0 else None
+        """Counts the matching commands of one message. Returns the command to hit, if any."""
+        for command in filter(self.target.matches, commands):
+            self._matches_left -= 1
+            if self._matches_left <= 0:  # It is negative if another fault took the message.
+                return command
+            if command.name == "EXEC":  # It stands for its whole transaction.
+                break
+        return None
 
     def __str__(self) -> str:
         subject = self.target if self.command is None else self.command
@@ -151,8 +168,10 @@ class CommandTarget:
 
         The reply is lost if the function makes the connection close, as by killing its node.
         """
-        outcome = "waits for a function"
-        return self.faults.arm(CommandFault(self, Stage.REPLY, outcome, lambda _: function()))
+        fault = CommandFault(
+            self, Stage.REPLY, "held for a function", lambda _: function(), calls_function=True
+        )
+        return self.faults.arm(fault)
 
     def _hold(self, stage: Stage, seconds: float | None) -> CommandFault:
         if seconds is not None and seconds < 0:
@@ -165,9 +184,16 @@ class CommandTarget:
 
 
 class CommandFaults:
-    """The aimed faults of one cluster. Thread-safe. `on_fire` receives each fault that fires."""
+    """The aimed faults of one cluster. Thread-safe. `on_fire` receives each fault that fires.
+
+    Attributes:
+        is_in_use: Whether a fault was armed since the last `clear`.
+        reported: The faults that `check_faults` has warned about since the last `clear`.
+    """
 
     def __init__(self, on_fire: Callable[[CommandFault], None]) -> None:
+        self.is_in_use = False
+        self.reported: list[str] = []
         self._on_fire = on_fire
         self._lock = threading.Lock()
         self._pending: list[CommandFault] = []
@@ -208,6 +234,7 @@ class CommandFaults:
             if not self._pending:
                 self._seen.clear()
             self._pending.append(fault)
+            self.is_in_use = True
         return fault
 
     def cancel(self, fault: CommandFault) -> None:
@@ -218,9 +245,9 @@ class CommandFaults:
     def clear(self) -> None:
         """Removes the pending faults, and delivers the messages that are held."""
         with self._lock:
-            self._pending = []
+            self._pending, self.reported, self.is_in_use = [], [], False
             for fault in self._fired:
-                fault.release()
+                fault._released.set()
 
     def fire(self, stage: Stage, commands: Sequence[Command]) -> CommandFault | None:
         """Returns the fault for a request, or for the reply that reports these commands."""
@@ -246,9 +273,15 @@ class CommandFaults:
     def unfired(self) -> list[str]:
         """Describes the pending faults."""
         with self._lock:
+            return [str(fault) for fault in self._pending]
+
+    @property
+    def hint(self) -> str:
+        """Names the commands that the pending faults have seen. Empty if none is pending."""
+        with self._lock:
             seen = [name for name, _ in self._seen.most_common(_SHOWN_WORDS)]
-            sent = f"the commands through url and client() since then: {format_list(seen)}"
-            return [f"{fault} ({sent})" for fault in self._pending]
+            sent = format_list(seen) if seen else "no command"
+            return f" The clients of url and client() sent {sent}." if self._pending else ""
 
     def raise_errors(self) -> None:
         """Raises an exception of a function given to `before_reply`, once."""

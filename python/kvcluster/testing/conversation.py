@@ -27,7 +27,8 @@ class Conversation:
 
     The relay feeds `requests` and `replies`, and calls `take_requests` and `take_replies`. Each
     returns the bytes to forward, and perhaps a fault. The relay runs that fault to its end, and
-    then calls the method again. It closes the connection once `is_lost` is true.
+    then calls the method again. It closes the connection once `is_lost` is true. It calls `end`
+    after the connection has closed for any reason.
 
     Args:
         on_command: Receives each command before the faults see it.
@@ -46,12 +47,26 @@ class Conversation:
         self._is_streaming = False
         self._held = dict.fromkeys(Stage, b"")
         self._loss: Stage | None = None
+        self._late: list[CommandFault] = []  # They held requests that have no reply yet.
 
     @property
     def is_lost(self) -> bool:
         """Whether to close. The rest of a pipeline runs first, so it cannot race with a retry."""
-        is_reply_due = bool(self._unanswered) and self._unanswered[0].name not in BLOCKING_COMMANDS
-        return self._loss is not None and not is_reply_due
+        return self._loss is not None and not self._is_reply_due
+
+    @property
+    def has_late_request(self) -> bool:
+        """Whether a held request has yet to run. The relay continues even if the client is gone."""
+        return bool(self._late)
+
+    @property
+    def _is_reply_due(self) -> bool:
+        return bool(self._unanswered) and self._unanswered[0].name not in BLOCKING_COMMANDS
+
+    def end(self) -> None:
+        """Ends the wait of `CommandFault.release` for the held requests."""
+        while self._late:
+            self._late.pop().finished.set()
 
     def take_requests(self) -> tuple[bytes, CommandFault | None]:
         ready = [self._take_held(Stage.REQUEST)]
@@ -68,8 +83,10 @@ class Conversation:
                     self._unanswered.append(command)
                 if fault is not None:
                     self._held[Stage.REQUEST] = data
+                    self._late.append(fault)
                     return b"".join(ready), fault
             ready.append(data)
+        self._finish_late_requests()
         return b"".join(ready), None
 
     def take_replies(self) -> tuple[bytes, CommandFault | None]:
@@ -78,6 +95,7 @@ class Conversation:
             if (data := self.replies.next()) is None:
                 return b"".join(ready), None
             succeeded = self._complete(data)
+            self._finish_late_requests()
             if self._loss is Stage.REPLY:
                 continue
             fault = None if self._loss else self._faults.fire(Stage.REPLY, succeeded)
@@ -91,6 +109,10 @@ class Conversation:
         if self._loss is None:
             ready.append(self.replies.take_rest())
         return b"".join(ready), None
+
+    def _finish_late_requests(self) -> None:
+        if self._late and not self._held[Stage.REQUEST] and not self._is_reply_due:
+            self.end()
 
     def _take_held(self, stage: Stage) -> bytes:
         data, self._held[stage] = self._held[stage], b""

@@ -259,7 +259,14 @@ class DiskFaults:
     @property
     def unfired(self) -> list[str]:
         """Describes the pending faults of `fail` and `kill_at` that have hit no operation yet."""
-        return []
+        faults = []
+        is_error = self._get(_Word.ERROR_MASK) and not self._get(_Word.ERROR_SHORT)
+        if is_error and self._get(_Word.ERROR_SEEN) < self._get(_Word.ERROR_EVERY):
+            faults.append(f"error at {self._describe(_Word.ERROR_MASK, _Word.ERROR_FILE)}")
+        if self._get(_Word.KILL_MASK) and not self.killed:
+            operations = self._describe(_Word.KILL_MASK, _Word.KILL_FILE)
+            faults.append(f"crash at number {self._get(_Word.KILL_AT)} of {operations}")
+        return faults
 
     @property
     def pending_exit_codes(self) -> set[int]:
@@ -318,6 +325,11 @@ class DiskFaults:
             raise ValueError(f"{pattern!r} is not a base name of 1 to {_PATTERN_BYTES - 1} bytes")
         start = word.value * self._words.itemsize
         self._map[start : start + _PATTERN_BYTES] = encoded.ljust(_PATTERN_BYTES, b"\0")
+
+    def _describe(self, mask: _Word, file: _Word) -> str:
+        start = file.value * self._words.itemsize
+        pattern = os.fsdecode(self._map[start : start + _PATTERN_BYTES].rstrip(b"\0"))
+        return f"{Operation(self._get(mask)).name} operations on the files {pattern!r}"
 
     def _get(self, word: _Word) -> int:
         return self._words[word.value]

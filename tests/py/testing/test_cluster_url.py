@@ -5,6 +5,7 @@ import socket
 import threading
 import time
 from collections.abc import Callable, Iterator
+from contextlib import ExitStack
 from pathlib import Path
 from urllib.parse import urlsplit
 
@@ -12,6 +13,7 @@ import pytest
 import redis
 
 from kvcluster import LocalCluster
+from kvcluster.testing import FaultNotFired
 from tests.py.support.clusters import CALL_SECONDS, PatientCluster, StartCluster
 from tests.py.support.effort import sized
 
@@ -161,6 +163,7 @@ def test_only_matching_reply_is_lost(
     output = exchange(single.url, f"{sent},".replace(",", "\r\n").encode())
     assert output.decode().split() == received.split(",")
     assert lost.is_set() == is_lost
+    single.heal()
 
 
 def test_push_message_is_not_a_reply(single: LocalCluster) -> None:
@@ -179,7 +182,7 @@ def test_each_fault_loses_one_reply_until_healed(single: LocalCluster) -> None:
     single.heal()
     assert exchange(single.url, b"INCR n\r\n") == b":3\r\n"
     assert [lost.is_set() for lost in faults] == [True, True, False]
-    assert "reply to INCR lost" in [event.message for event in single.timeline()]
+    assert "reply to INCR n lost" in [event.message for event in single.timeline()]
 
 
 @pytest.mark.parametrize("protocol", [2, 3])
@@ -238,6 +241,73 @@ def test_close_releases_port_and_threads() -> None:
     assert set(threading.enumerate()) <= threads
     with pytest.raises(ValueError, match="not running"):
         connect(cluster)
+
+
+def test_close_releases_everything_if_its_warning_is_an_error() -> None:
+    threads = set(threading.enumerate())
+    with pytest.raises(FaultNotFired), PatientCluster(nodes=1) as cluster:
+        cluster.lose_next_reply("HSET")
+        with cluster.client() as client:
+            client.set("k", "v")
+    assert set(threading.enumerate()) <= threads
+    assert not cluster.directory.exists()
+
+
+def test_many_holds_block_neither_new_connections_nor_close() -> None:
+    with ExitStack() as sockets, PatientCluster(nodes=1) as cluster:
+        for _ in range(40):  # More than the threads of any default executor.
+            held = cluster.on_command("INCR").hold_request()
+            sockets.enter_context(open_raw(cluster)).sendall(b"INCR n\r\n")
+            assert held.wait(CALL_SECONDS)
+        assert exchange(cluster.url, b"EXISTS n\r\n") == b":0\r\n"
+
+
+@pytest.mark.parametrize("tls", [False, True])
+def test_held_request_outlasts_replies_to_a_closed_client(tls: bool) -> None:
+    with PatientCluster(nodes=1, tls=tls) as cluster, connect(cluster) as client:
+        reply = cluster.on_command("GET").hold_reply()
+        request = cluster.on_command("INCR").hold_request()
+        connection = client.connection_pool.get_connection()
+        connection.send_packed_command([b"GET n\r\nINCR n\r\n"])
+        assert reply.wait(CALL_SECONDS) and request.wait(CALL_SECONDS)
+        connection.disconnect()
+        reply.release()
+        assert not client.exists("n")
+        request.release()
+        assert client.get("n") == b"1"
+
+
+@pytest.mark.parametrize("tls", [False, True])
+async def test_aimed_faults_hit_a_connected_asyncio_client(tls: bool) -> None:
+    with PatientCluster(nodes=1, tls=tls) as cluster:
+        async with cluster.async_client() as client:
+            await client.set("stock", 10)
+            faults = [cluster.on_command("DECR").lose_request(), cluster.lose_next_reply("DECR")]
+            assert await client.decr("stock") == 9
+            assert all(fault.is_set() for fault in faults)
+
+
+def test_own_client_connects_directly_unless_a_fault_is_aimed(single: LocalCluster) -> None:
+    def is_direct() -> bool:
+        with single.client(single_connection_client=True) as client:
+            address = client.client_info()["addr"]
+            return bool(address == "{}:{}".format(*client.connection._sock.getsockname()))
+
+    assert is_direct()
+    single.lose_next_reply("HSET")
+    assert not is_direct()
+    single.heal()
+    assert is_direct()
+
+
+def test_faults_of_url_spare_a_client_behind_a_proxy(single: LocalCluster) -> None:
+    single.lose_next_reply("HSET")
+    with single.client() as client:
+        address = client.client_info()["addr"]
+        single.cut_connections()
+        single.silence_connections()
+        assert client.client_info()["addr"] == address
+    single.heal()
 
 
 def open_raw(cluster: LocalCluster, timeout: float = CALL_SECONDS) -> socket.socket:

@@ -206,6 +206,18 @@ def test_each_fault_has_its_own_file(faults: DiskFaults, victim: Victim) -> None
     assert victim.run_until_exit("os.fsync(folder)") == -signal.SIGKILL
 
 
+def test_fault_is_unfired_until_it_hits_or_is_healed(faults: DiskFaults, victim: Victim) -> None:
+    faults.fail(Operation.WRITE, every=2, times=None)
+    faults.kill_at(3, file="wal*")
+    crash = "crash at number 3 of ANY operations on the files 'wal*'"
+    victim.evaluate("os.write(fd, b'1')")
+    assert faults.unfired == ["error at WRITE operations on the files '*'", crash]
+    victim.evaluate("os.write(fd, b'1')")
+    assert faults.unfired == [crash]
+    faults.heal()
+    assert faults.unfired == []
+
+
 @pytest.mark.parametrize("pattern", ["", "wal/segment-*", "x" * 256], ids=len)
 def test_pattern_must_be_a_base_name(faults: DiskFaults, pattern: str) -> None:
     with pytest.raises(ValueError, match="not a base name"):

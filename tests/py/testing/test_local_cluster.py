@@ -5,12 +5,14 @@ import select
 import signal
 import subprocess
 import sys
+import warnings
 from importlib import import_module
 from pathlib import Path
 
 import pytest
 
 from kvcluster import Client, LocalCluster, NodeFailed, Unavailable
+from kvcluster.testing import FaultNotFired
 from kvcluster.testing.guard import Guard
 from kvcluster.testing.waiting import wait_until
 from tests.py.support.clusters import StartCluster
@@ -203,7 +205,8 @@ def test_recover_reverts_every_fault(cluster: LocalCluster, client: Client) -> N
     cluster.kill(first)
     cluster.pause(second)
     cluster.partition()
-    cluster.recover()
+    with warnings.catch_warnings(action="ignore", category=FaultNotFired):  # If no sync followed.
+        cluster.recover()
     client.set("k", "v")
     assert cluster.assert_hashes_equal().nodes == cluster.ids
 

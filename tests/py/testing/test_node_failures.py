@@ -30,6 +30,7 @@ def fail_at_start(cluster: LocalCluster, node: int) -> None:
 def crash_beside_disk_fault(cluster: LocalCluster, node: int) -> None:
     cluster.break_disk(node, file="no-such-file")
     crash(cluster, node)
+    cluster.heal_disk(node)
 
 
 # Each fault, and a part of its report.
