@@ -11,7 +11,9 @@ pybind11_add_module(_core MODULE NO_EXTRAS
   bind_raft_events.cpp
   bind_raft_log.cpp
   bind_raft_messages.cpp
+  bind_redirect.cpp
   bind_resp.cpp
+  bind_scripted_cluster.cpp
   bind_sim.cpp
   bind_state.cpp
   bind_wal.cpp
@@ -23,7 +25,7 @@ pybind11_add_module(_core MODULE NO_EXTRAS
   value_class.cpp)
 target_include_directories(_core PRIVATE "${CMAKE_CURRENT_SOURCE_DIR}")
 target_link_libraries(_core PRIVATE kvcluster::base kvcluster::raft kvcluster::kv kvcluster::script
-                                    kvcluster::replica kvcluster::storage kvcluster::server
+                                    kvcluster::replica kvcluster::storage kvcluster::kvstore
                                     kvcluster::migrate kvcluster::check kvcluster::sim)
 target_link_options(_core PRIVATE LINKER:--exclude-libs,ALL)
 kv_warnings(_core)

@@ -24,6 +24,8 @@ PYBIND11_MODULE(_core, module) {
 
   auto sim = module.def_submodule("sim", "Deterministic cluster simulation.");
   python::register_sim(sim);
+  python::register_scripted_cluster(sim);
+  python::register_redirect(sim);
 
   auto state = module.def_submodule("state", "Commands and the state machine.");
   python::register_state(state);

@@ -59,6 +59,7 @@ kv_layer(frontend
     listeners/subscriptions.cpp
     local_limits.cpp
     local_node.cpp
+    node_config.cpp
     presence/presence.cpp
     reply/client_errors.cpp
     reply/reply_queue.cpp

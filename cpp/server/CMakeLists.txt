@@ -21,7 +21,6 @@ kv_layer(server
     logging/node_log.cpp
     membership.cpp
     metrics.cpp
-    node_config.cpp
     password_file.cpp
     peer_network.cpp
     process_usage.cpp

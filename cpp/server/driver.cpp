@@ -15,6 +15,7 @@
 #include <utility>
 
 #include "base/check.hpp"
+#include "frontend/node_config.hpp"
 #include "frontend/reports/health_checks.hpp"
 #include "frontend/reports/setting_checks.hpp"
 #include "kv/state/events/notifications.hpp"
@@ -25,7 +26,6 @@
 #include "server/export/redis_watcher.hpp"
 #include "server/http_endpoints.hpp"
 #include "server/logging/crash_reporter.hpp"
-#include "server/node_config.hpp"
 #include "server/password_file.hpp"
 #include "server/process_usage.hpp"
 #include "server/watchdog.hpp"
@@ -81,8 +81,8 @@ Driver::Driver(settings::NodeOptions options, std::shared_ptr<NodeLog> log,
           [this](node::CheckpointerReport report) {
             node_.on_checkpointer_report(std::move(report));
           }),
-      node_(make_node_config(options_, random.seed, fresh_incarnation,
-                             clients_.parts().listeners.subscriptions.counts()),
+      node_(frontend::make_node_config(options_, random.seed, fresh_incarnation,
+                                       clients_.parts().listeners.subscriptions.counts()),
             {*this, workers_, clients_, membership_, membership_.peers(), *log_, *this}) {
   membership_.network().set_progress(node_.progress());
   clients_.on_stop_accepting = [this] { client_listener_.reset(); };

@@ -94,9 +94,11 @@ struct MemoryDisk::SharedState {
   std::uint64_t capacity = UINT64_MAX;
   std::uint64_t used = 0;
   std::uint64_t restarts = 0;
+  std::function<void(Kind, const std::string&)> observer;
 
   // Counts an operation and returns the error injected for it, if any.
-  std::optional<Error> begin_operation(const std::string& name) {
+  std::optional<Error> begin_operation(Kind kind, const std::string& name) {
+    if (observer && operations < power_off_at) observer(kind, name);
     const std::uint64_t number = operations++;
     if (number >= power_off_at) {
       return Error{ErrorCode::kIo, fmt::format("{}: the power is off", name)};
@@ -129,7 +131,7 @@ class MemoryDisk::OpenFile final : public File {
   Status write_at(std::uint64_t offset, BytesView bytes) override {
     KV_TRY(check_open());
     const auto start = static_cast<std::size_t>(offset);
-    if (auto error = controls_->begin_operation(name_)) {
+    if (auto error = controls_->begin_operation(Kind::kWrite, name_)) {
       const std::size_t part = std::min(bytes.size() / 2, writable_bytes(start));
       if (controls_->powered() && part > 0) write(start, bytes.substr(0, part));
       return std::unexpected(std::move(*error));
@@ -145,7 +147,7 @@ class MemoryDisk::OpenFile final : public File {
 
   Status sync_data() override {
     KV_TRY(check_open());
-    if (auto error = controls_->begin_operation(name_)) {
+    if (auto error = controls_->begin_operation(Kind::kSync, name_)) {
       if (controls_->powered()) inode_->fail_sync();
       return std::unexpected(std::move(*error));
     }
@@ -162,7 +164,8 @@ class MemoryDisk::OpenFile final : public File {
     if (from >= to) return {};
     if (writable_bytes(static_cast<std::size_t>(from)) < to - from) {
       KV_TRY(check_open());
-      if (auto error = controls_->begin_operation(name_)) return std::unexpected(std::move(*error));
+      if (auto error = controls_->begin_operation(Kind::kWrite, name_))
+        return std::unexpected(std::move(*error));
       return fail(ErrorCode::kDiskFull,
                   fmt::format("cannot write {}: no space left on device", name_));
     }
@@ -221,7 +224,8 @@ Result<std::unique_ptr<File>> MemoryDisk::open(const std::string& name, OpenMode
     }
     return std::make_unique<OpenFile>(shared_, found->second, name);
   }
-  if (auto error = shared_->begin_operation(name)) return std::unexpected(std::move(*error));
+  if (auto error = shared_->begin_operation(Kind::kCreate, name))
+    return std::unexpected(std::move(*error));
   const std::string directory = directory_of(name);
   if (!directory.empty() && !live_.contains(directory)) {
     return fail(ErrorCode::kNotFound, fmt::format("cannot create {}: no such directory", name));
@@ -236,7 +240,8 @@ Result<std::unique_ptr<Tree>> MemoryDisk::open_tree(const std::string& directory
 }
 
 Status MemoryDisk::rename(const std::string& from, const std::string& to) {
-  if (auto error = shared_->begin_operation(from)) return std::unexpected(std::move(*error));
+  if (auto error = shared_->begin_operation(Kind::kRename, to))
+    return std::unexpected(std::move(*error));
   const auto found = live_.find(from);
   if (found == live_.end()) {
     return fail(ErrorCode::kNotFound, fmt::format("cannot rename {}: no such file", from));
@@ -249,7 +254,8 @@ Status MemoryDisk::rename(const std::string& from, const std::string& to) {
 }
 
 Status MemoryDisk::remove(const std::string& name) {
-  if (auto error = shared_->begin_operation(name)) return std::unexpected(std::move(*error));
+  if (auto error = shared_->begin_operation(Kind::kRemove, name))
+    return std::unexpected(std::move(*error));
   const auto found = live_.find(name);
   if (found == live_.end()) return {};
   shared_->used -= found->second->live.size();
@@ -270,7 +276,8 @@ Result<std::vector<std::string>> MemoryDisk::list(const std::string& directory) 
 }
 
 Status MemoryDisk::sync_directory(const std::string& directory) {
-  if (auto error = shared_->begin_operation(directory)) return std::unexpected(std::move(*error));
+  if (auto error = shared_->begin_operation(Kind::kDirectorySync, directory))
+    return std::unexpected(std::move(*error));
   std::erase_if(changes_, [&](const DirectoryChange& change) {
     // Also persist the removal of an earlier directory with the same name. Replaying that removal
     // later would delete the entries of this directory.
@@ -283,7 +290,8 @@ Status MemoryDisk::sync_directory(const std::string& directory) {
 }
 
 Status MemoryDisk::make_directory(const std::string& name) {
-  if (auto error = shared_->begin_operation(name)) return std::unexpected(std::move(*error));
+  if (auto error = shared_->begin_operation(Kind::kCreate, name))
+    return std::unexpected(std::move(*error));
   if (live_.contains(name)) return {};
   auto inode = std::make_shared<Inode>();
   inode->is_directory = true;
@@ -309,6 +317,12 @@ void MemoryDisk::crash(std::uint64_t seed) {
   live_ = durable_;
   restart();
 }
+
+void MemoryDisk::set_observer(std::function<void(Kind, const std::string&)> observer) {
+  shared_->observer = std::move(observer);
+}
+
+std::uint64_t MemoryDisk::used_bytes() const { return shared_->used; }
 
 void MemoryDisk::crash_without_loss() { restart(); }
 

@@ -10,6 +10,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
@@ -48,6 +49,10 @@ class MemoryDisk final : public Disk {
   // Returns the number of mutating operations (write, fill, sync, rename, remove, mkdir, create)
   // since the disk was created.
   [[nodiscard]] std::uint64_t operations() const;
+  enum class Kind : std::uint8_t { kWrite, kSync, kDirectorySync, kRename, kRemove, kCreate };
+  // `observer` is called before each of these operations, with the name of its file. It may call
+  // fail_at() and fail_from().
+  void set_observer(std::function<void(Kind, const std::string&)> observer);
   // Makes operation number `operation` fail with `code`. A failed write is partially applied. After
   // a failed sync the data remains readable but is not durable.
   void fail_at(std::uint64_t operation, ErrorCode code);
@@ -62,6 +67,7 @@ class MemoryDisk final : public Disk {
   // Limits the total size of all files. Writes beyond the limit fail with kDiskFull.
   void set_capacity(std::uint64_t bytes);
   [[nodiscard]] std::uint64_t free_bytes() const;
+  [[nodiscard]] std::uint64_t used_bytes() const;
 
   // Makes trees report one in `interval` records as cold, at random. They must be opened
   // afterwards.

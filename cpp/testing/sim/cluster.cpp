@@ -7,44 +7,26 @@
 #include <utility>
 
 #include "base/check_handler.hpp"
-#include "testing/sim/cluster_run.hpp"
 #include "testing/sim/formation.hpp"
 
 namespace kvcluster::sim {
+
 Cluster::Cluster(const SimulationOptions& options)
-    : options_(options),
-      profile_(generate_profile(options.seed)),
+    : ClusterCore(generate_profile(options.seed), options.seed, options.with_timeline),
+      options_(options),
       faults_(generate_faults(profile_, options.seed, options.time)),
-      trace_(options.with_timeline),
-      invariants_(profile_.nodes, profile_.max_drift_ppm),
-      network_(profile_, options.seed, scheduler_, coverage_),
       clients_(profile_, options.seed, scheduler_, trace_, coverage_, invariants_),
-      world_{profile_, options.seed, scheduler_,  network_,
-             trace_,   coverage_,    invariants_, clients_},
       clones_(world_, nodes_),
       active_(faults_.size(), false),
-      crash_random_(random_stream(options.seed, Stream::kFaults, 2)),
-      resume_random_(random_stream(options.seed, Stream::kFaults, 3)) {
-  nodes_.push_back(nullptr);
-  std::vector<Host*> hosts = {nullptr};
-  for (std::uint8_t id = 1; id <= profile_.nodes; ++id) {
-    nodes_.push_back(std::make_unique<Host>(id, NodeId(id), world_));
-    nodes_.back()->set_max_level(profile_.initial_level);
-    hosts.push_back(nodes_.back().get());
-    network_.attach(id, *nodes_.back(), id);
-  }
+      crash_random_(random_stream(options.seed, Stream::kFaults, 2)) {
+  std::vector<Host*> hosts;
+  for (const auto& host : nodes_) hosts.push_back(host.get());
   clients_.attach(std::move(hosts));
 }
 
-void Cluster::schedule_start(std::uint8_t id, Duration delay) {
-  Event start;
-  start.kind = EventKind::kStart;
-  start.node = id;
-  scheduler_.after(delay, start);
-}
-
 void Cluster::start_nodes() {
-  if (profile_.initial_state == InitialState::kFormed) return start_formed_cluster();
+  if (profile_.initial_state == InitialState::kFormed)
+    return start_formed_cluster(profile_.nodes, /*may_lack_member=*/true);
   Random random = random_stream(options_.seed, Stream::kNodes, 101);
   const std::uint64_t restored = profile_.initial_state == InitialState::kRestored
                                      ? random.between(1, profile_.initial_members)
@@ -59,80 +41,26 @@ void Cluster::start_nodes() {
   }
 }
 
-// Writes the cluster's first log entry (the genesis entry) to the initial members' disks. In some
-// runs one member starts with an empty disk, as if --bootstrap had formed the cluster in its
-// absence.
-void Cluster::start_formed_cluster() {
-  Random random = random_stream(options_.seed, Stream::kNodes, 100);
-  replica::Genesis genesis;
-  for (auto& byte : genesis.cluster_id) byte = static_cast<std::uint8_t>(random.between(1, 255));
-  for (auto& byte : genesis.hash_key) byte = static_cast<std::uint8_t>(random.below(256));
-  genesis.configuration.level = profile_.initial_level;
-  const bool has_late_member = profile_.initial_members >= 3 && random.chance(1, 6);
-  for (std::uint8_t id = 1; id <= profile_.initial_members; ++id) {
-    raft::Member member;
-    member.id = NodeId(id);
-    if (!has_late_member || id != profile_.initial_members)
-      member.incarnation = node(id).incarnation();
-    member.address = fmt::format("node{}", id);
-    genesis.configuration.members.push_back(std::move(member));
-  }
-  for (std::uint8_t id = 1; id <= profile_.nodes; ++id) {
-    const bool empty =
-        id > profile_.initial_members || (has_late_member && id == profile_.initial_members);
-    node(id).format(empty ? std::nullopt : std::optional(genesis));
-    schedule_start(id, std::chrono::milliseconds(random.below(100)));
-  }
-}
-
-void Cluster::dispatch(const Event& event) {
-  ++result_.events;
-  trace_.mix(static_cast<std::uint64_t>(event.at.time_since_epoch().count()) << 8U ^
-             static_cast<std::uint64_t>(event.kind) ^ std::uint64_t{event.node} << 56U ^
-             std::uint64_t{event.peer} << 60U);
-  std::uint8_t target = event.node;
+void Cluster::on_event(const Event& event) {
   switch (event.kind) {
-    case EventKind::kHello:
-    case EventKind::kFrame:
-    case EventKind::kInboundLost:
-      target = event.peer;
-      [[fallthrough]];
-    case EventKind::kDial:
-    case EventKind::kHelloReply:
-    case EventKind::kRefused:
-    case EventKind::kLinkLost:
-      if (node(target).paused()) return backlog_[target].push_back(event);
-      return network_.on_event(event);
-    case EventKind::kKeepAlive:  // handled by the kernel even if the process is paused
-      return network_.on_event(event);
     case EventKind::kWake:
     case EventKind::kDiskDone:
     case EventKind::kCheckpointDone:
-      if (target > profile_.nodes) return clones_.on_event(event);
-      if (node(target).paused()) return backlog_[target].push_back(event);
-      return node(target).on_event(event);
-    case EventKind::kStart:
-      return node(target).start();
-    case EventKind::kPowerOff:
-      return;
-    case EventKind::kRequest:
-      if (node(target).paused()) return backlog_[target].push_back(event);
-      return clients_.on_event(event);
-    case EventKind::kClientWake:
-    case EventKind::kReply:
-    case EventKind::kClientTimeout:
-    case EventKind::kClientLost:
-      return clients_.on_event(event);
-    case EventKind::kCall:
-      if (target != 0 && node(target).paused()) return backlog_[target].push_back(event);
-      return scheduler_.call(event);
+      return clones_.on_event(event);
     case EventKind::kFault:
       return begin_fault(event.value);
     case EventKind::kFaultEnd:
       return end_fault(event.value);
     case EventKind::kCrashLeader:
       return crash_leader(event);
+    default:
+      return clients_.on_event(event);
   }
+}
+
+void Cluster::after_event() {
+  watch_elections();
+  maybe_resume_leader();
 }
 
 void Cluster::safety_phase() {
@@ -184,6 +112,7 @@ SimulationResult Cluster::run() {
         result_.violation->at, result_.violation->node, "violation",
         fmt::format("{}: {}", to_string(result_.violation->check), result_.violation->text));
   }
+  result_.events = events_;
   result_.trace_hash = trace_.hash();
   result_.simulated = scheduler_.now() - kOrigin;
   result_.frames = network_.frames_sent();

@@ -1,22 +1,22 @@
-// Owns the components of one simulation, runs its phases and injects its faults.
+// Runs the workloads and phases of one simulation, and injects the faults of its seed.
 #pragma once
 
 #include <array>
 #include <cstdint>
 #include <memory>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "testing/sim/clones.hpp"
-#include "testing/sim/host.hpp"
-#include "testing/sim/network.hpp"
+#include "testing/sim/cluster_core.hpp"
 #include "testing/sim/resp/workloads.hpp"
 #include "testing/sim/simulation.hpp"
 #include "testing/sim/workload/clients.hpp"
 
 namespace kvcluster::sim {
 
-class Cluster {
+class Cluster final : ClusterCore {
  public:
   explicit Cluster(const SimulationOptions& options);
 
@@ -25,16 +25,19 @@ class Cluster {
  private:
   // cluster.cpp
   void start_nodes();
-  void start_formed_cluster();
-  // Processes events until time `end`, a violation, or `done()` returns true. Returns true in the
-  // last case.
-  template <typename Done>
-  bool run_until(Instant end, Done&& done);
-  void dispatch(const Event& event);
+  void on_event(const Event& event) override;
+  void after_event() override;
+  void completed(std::uint8_t id, replica::Completion completion) override {
+    clients_.completed(id, std::move(completion));
+  }
+  void connections_lost(std::uint8_t id) override { clients_.connections_lost(id); }
+  void notify(std::uint8_t id, const node::AppliedEvents& events) override {
+    clients_.notify(id, events);
+  }
   void safety_phase();
   void formation_phase();
   [[nodiscard]] bool is_fault_enabled(std::uint64_t number) const;
-  [[nodiscard]] Host& node(std::uint8_t id) {
+  [[nodiscard]] Host& node(std::uint8_t id) override {
     if (id == 1 && second_cluster_ != nullptr) return *second_cluster_;
     return id <= profile_.nodes ? *nodes_[id] : clones_.node(id);
   }
@@ -78,7 +81,6 @@ class Cluster {
   // Pauses the leader until the other nodes have elected a new one and committed more entries.
   void pause_leader(std::uint64_t number);
   void maybe_resume_leader();
-  void resume(std::uint8_t id);
   // Delays all messages to the leader. The leader later transfers leadership under that delay.
   void overload_leader(std::uint64_t number);
   void advance_overload();
@@ -88,23 +90,13 @@ class Cluster {
   void change_members(const Fault& fault);
   [[nodiscard]] bool upgrade(const Fault& fault);
   void jump_clock(std::uint8_t id, std::int64_t delta_ms);
-  void schedule_start(std::uint8_t id, Duration delay);
 
   SimulationOptions options_;
-  Profile profile_;
   std::vector<Fault> faults_;
-  Scheduler scheduler_;
-  Trace trace_;
-  Coverage coverage_;
-  Invariants invariants_;
-  Network network_;
   Clients clients_;
-  World world_;
-  std::vector<std::unique_ptr<Host>> nodes_;  // indexed by node id, excludes clones
   Clones clones_;
   Host* second_cluster_ = nullptr;  // replaces node 1 during second_cluster_phase()
   RespWorkloads resp_{world_, nodes_};
-  std::array<std::vector<Event>, 8> backlog_;  // events deferred while a node is paused
   std::array<std::uint64_t, 8> full_disks_{};  // number of active kFullDisk faults per node
   std::vector<bool> active_;                   // indexed by fault number
   std::uint64_t max_crash_delay_us_ = 0;       // 0 unless a kCrashNewLeaders fault is active
@@ -128,7 +120,6 @@ class Cluster {
   };
   OverloadedLeader overloaded_;
   Random crash_random_;
-  Random resume_random_;
   std::vector<std::uint8_t> quorum_;  // nodes healed in the liveness phase
   bool healing_ = false;
   SimulationResult result_;

@@ -10,7 +10,6 @@
 #include <vector>
 
 #include "testing/sim/cluster.hpp"
-#include "testing/sim/cluster_run.hpp"
 
 namespace kvcluster::sim {
 namespace {

@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "base/check.hpp"
+#include "frontend/node_config.hpp"
 #include "node/startup.hpp"
 #include "testing/sim/workload/requests.hpp"
 
@@ -92,6 +93,12 @@ storage::StoreOptions Host::store_options() {
       options.configured_members.members.push_back({NodeId(id), raft::MemberRole::kVoter, {}, {}});
   }
   options.wal = world_.profile.wal;
+  if (settings_) {
+    // The disk is in memory, so a segment grows in small steps and has no spare.
+    options.wal.segment_bytes = settings_->wal_segment_bytes;
+    options.wal.grow_bytes = 16U << 10U;
+    options.wal.spare_segments = 0;
+  }
   options.levels = supported_levels_;
   return options;
 }
@@ -163,10 +170,11 @@ bool Host::has_backup_records() const {
 void Host::make_peers() {
   node::PeerOptions options;
   options.self = self_;
-  options.priority = world_.profile.priorities[self_.value()];
+  options.priority = settings_ ? settings_->priority : world_.profile.priorities[self_.value()];
   options.run_id = random_.next();
   world_.invariants.set_run_id(id_, options.run_id);
-  options.replace_lost_disk_after = world_.profile.replace_lost_disk_after;
+  options.replace_lost_disk_after =
+      settings_ ? settings_->replace_lost_disk_after : world_.profile.replace_lost_disk_after;
   options.initial_members = store_options().configured_members.members;
   options.join_existing = join_existing_;
   options.levels = supported_levels_;
@@ -179,18 +187,14 @@ void Host::make_peers() {
   peers_.emplace(std::move(options), handler);
 }
 
-void Host::make_node() {
+node::Options Host::profile_options() const {
   const Profile& profile = world_.profile;
   node::Options options;
   options.replica = profile.replica;
-  options.replica.observer = this;
   options.replica.raft.self = self_;
   options.replica.raft.priority = profile.priorities[self_.value()];
   options.replica.raft.primary = profile.primary == self_.value();
   if (profile.short_leader_wait[self_.value()]) options.replica.election_wait /= 512;
-  frontend_.emplace(*this, options.replica);
-  options.replica.subscribers = &frontend_->clients().parts().listeners.subscriptions.counts();
-  options.store = store_options();
   options.checkpoints = {
       .policy = {.self = self_,
                  .trigger = {.log_bytes = profile.checkpoint_bytes},
@@ -208,6 +212,20 @@ void Host::make_node() {
                  .inline_entries = profile.inline_entries,
                  .inline_bytes = profile.inline_bytes};
   options.watch_buffer_bytes = profile.watch_buffer_bytes;
+  return options;
+}
+
+void Host::make_node() {
+  frontend_.emplace(
+      *this, settings_ ? *settings_ : frontend_options(world_.profile, profile_options().replica));
+  const auto& subscribers = frontend_->clients().parts().listeners.subscriptions.counts();
+  node::Options options = settings_
+                              ? frontend::make_node_config(*settings_, 0, incarnation_, subscribers)
+                              : profile_options();
+  if (settings_) options.log.inline_sync = Duration(-1);  // An inline sync would take no time.
+  options.replica.observer = this;
+  options.replica.subscribers = &subscribers;
+  options.store = store_options();
   options.seed = random_.next();
   node_.emplace(std::move(options),
                 node::Ports{*this, workers_, *this, *this, *peers_, *this, *this});
@@ -222,6 +240,7 @@ void Host::start() {
   wake_at_ = Instant::max();
   if (world_.trace.with_timeline()) trace_event("node", "started");
   repairs_ = 0;
+  exit_error_.reset();
   make_peers();
   make_node();
   // A checkpoint may have committed just before the crash, without being reported.
@@ -253,6 +272,7 @@ void Host::start() {
 // manual recovery, so the node stays down.
 void Host::on_failure(const Error& error) {
   world_.coverage.hit(Path::kNodeFailed);
+  exit_error_ = error;
   if (error.code == ErrorCode::kDiskFull) world_.coverage.hit(Path::kDiskFull);
   const bool is_fatal =
       error.code == ErrorCode::kCorruption || error.code == ErrorCode::kVersionMismatch;
@@ -272,6 +292,7 @@ void Host::on_failure(const Error& error) {
 }
 
 void Host::schedule_restart() {
+  if (!world_.profile.restarts_nodes) return;
   Event start;
   start.kind = EventKind::kStart;
   start.node = id_;

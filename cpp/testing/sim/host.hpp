@@ -67,6 +67,10 @@ struct World {
   // These observe each message between nodes. They receive its sender or its receiver.
   std::function<void(std::uint8_t, const replica::PeerMessage&)> on_sent{};
   std::function<void(std::uint8_t, const replica::PeerMessage&)> on_delivered{};
+  // Receives what the nodes log, except for debug messages.
+  std::function<void(std::uint8_t, node::LogLevel, std::string_view,
+                     std::initializer_list<node::LogField>)>
+      on_logged{};
 };
 
 class Host final : public PeerHandler,
@@ -82,6 +86,8 @@ class Host final : public PeerHandler,
   Host(std::uint8_t id, NodeId self, World& world);
   ~Host();
 
+  // From its next start, the node uses these settings instead of the profile's.
+  void configure(settings::NodeOptions settings) { settings_ = std::move(settings); }
   // Initializes the disk before the first start. `genesis` is the cluster's first log entry.
   // Without it, the store is left empty.
   void format(const std::optional<replica::Genesis>& genesis);
@@ -200,6 +206,8 @@ class Host final : public PeerHandler,
   }
   // True if the process has exited and needs manual recovery.
   [[nodiscard]] bool is_dead() const { return dead_; }
+  // The error with which the latest process has exited, if any.
+  [[nodiscard]] const std::optional<Error>& exit_error() const { return exit_error_; }
   [[nodiscard]] const node::Quota& quota() const { return node_->quota(); }
   [[nodiscard]] bool is_apply_blocked() const { return node_->checkpoints()->apply_must_wait(); }
   [[nodiscard]] bool paused() const { return paused_; }
@@ -244,6 +252,7 @@ class Host final : public PeerHandler,
   void make_peers();
   void add_members();
   void on_removed_from_cluster();
+  [[nodiscard]] node::Options profile_options() const;
   void make_node();
   void on_failure(const Error& error);
   void schedule_restart();
@@ -345,6 +354,7 @@ class Host final : public PeerHandler,
   Random random_;
 
   // State that survives a restart.
+  std::optional<settings::NodeOptions> settings_;
   storage::MemoryDisk disk_;
   raft::Incarnation incarnation_{};
   bool formed_ = false;
@@ -364,6 +374,7 @@ class Host final : public PeerHandler,
   bool running_ = false;
   bool machine_up_ = true;
   bool dead_ = false;  // exited and will not be restarted
+  std::optional<Error> exit_error_;
   bool repairing_ = false;
   bool repair_resumable_ = false;  // a repair is in progress and no new fault has invalidated it
   bool paused_ = false;

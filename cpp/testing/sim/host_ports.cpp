@@ -127,7 +127,8 @@ void Host::on_member_found(NodeId peer, const std::string& /*address*/) {
 // Runs without RESP clients omit the heartbeats between the frontends.
 void Host::on_introduced(NodeId peer) {
   world_.invariants.set_peer_run_id(id_, peer, peers_->table()[peer].hello->run_id);
-  if (world_.profile.has_resp_clients()) frontend_->clients().presence().peer_connected(peer);
+  if (settings_ || world_.profile.has_resp_clients())
+    frontend_->clients().presence().peer_connected(peer);
 }
 
 void Host::on_lost(NodeId peer, const std::string& /*reason*/) {
@@ -193,7 +194,7 @@ void Host::trace_event(std::string_view kind, std::string text) {
 }
 
 bool Host::is_enabled(node::LogLevel level) const {
-  return level != node::LogLevel::kDebug && world_.trace.with_timeline();
+  return level != node::LogLevel::kDebug && (world_.trace.with_timeline() || world_.on_logged);
 }
 
 void Host::write(node::LogLevel level, std::string_view message,
@@ -239,7 +240,9 @@ void Host::write(node::LogLevel level, std::string_view message,
     disk_corrupt_ = false;
     if (std::exchange(wiped_, false)) world_.coverage.hit(Path::kDiskReplaced);
   }
-  if (is_enabled(level)) trace_event("node", std::string(message));
+  if (!is_enabled(level)) return;
+  if (world_.on_logged) return world_.on_logged(id_, level, message, fields);
+  trace_event("node", std::string(message));
 }
 
 void Host::on_replica_start(const raft::Restored& restored) {

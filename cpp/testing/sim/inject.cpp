@@ -3,9 +3,6 @@
 
 #include <algorithm>
 #include <chrono>
-#include <deque>
-#include <iterator>
-#include <map>
 #include <utility>
 
 #include "testing/sim/cluster.hpp"
@@ -395,28 +392,6 @@ void Cluster::crash_process(const Fault& fault) {
       break;
   }
   schedule_start(fault.node, fault.duration);
-}
-
-// Delivers the events queued during the pause. Preserves the order within each connection and
-// interleaves the connections randomly.
-void Cluster::resume(std::uint8_t id) {
-  if (!node(id).paused()) return;
-  node(id).set_paused(false);
-  std::map<std::uint64_t, std::deque<Event>> sources;
-  for (const Event& event : std::exchange(backlog_[id], {})) {
-    const bool from_client = event.kind == EventKind::kRequest;
-    const std::uint64_t source = from_client ? 0 : 1U + event.node + event.peer;
-    sources[source].push_back(event);
-  }
-  while (!sources.empty()) {
-    const auto source = std::next(
-        sources.begin(), static_cast<std::ptrdiff_t>(resume_random_.below(sources.size())));
-    const Event event = source->second.front();
-    source->second.pop_front();
-    if (source->second.empty()) sources.erase(source);
-    dispatch(event);
-  }
-  node(id).iterate();
 }
 
 }  // namespace kvcluster::sim

@@ -7,6 +7,7 @@
 
 #include "base/check.hpp"
 #include "wire/peer_frame.hpp"
+#include "wire/peer_message_codec.hpp"
 
 namespace kvcluster::sim {
 namespace {
@@ -143,9 +144,30 @@ void Network::send(std::uint8_t from, std::uint8_t to, std::vector<replica::Peer
            lost ? Delivery::kRetransmitted : Delivery::kInOrder);
 }
 
+Duration Network::degrade(std::uint8_t from, std::uint8_t to, const Frame& frame) {
+  constexpr std::uint64_t kMillion = 1'000'000;
+  Connection& link = connection(from, to);
+  const LinkQuality& quality = link.quality;
+  if (quality.reset_ppm > 0 && random_.chance(quality.reset_ppm, kMillion)) {
+    reset_dialer(from, to);
+    reset_acceptor(from, to);
+  }
+  link.corrupt |= quality.corrupt_ppm > 0 && random_.chance(quality.corrupt_ppm, kMillion);
+  const Duration jitter =
+      quality.jitter > Duration{} ? random_duration(random_, quality.jitter) : Duration{};
+  if (quality.bytes_per_second == 0) return jitter;
+  std::uint64_t bytes = wire::kFrameHeaderBytes;
+  for (const replica::PeerMessage& message : frame.messages) bytes += wire::payload_bytes(message);
+  link.sent_until =
+      std::max(link.sent_until, scheduler_.now()) +
+      Duration(static_cast<Duration::rep>(bytes * kMillion / quality.bytes_per_second));
+  return link.sent_until - scheduler_.now() + jitter;
+}
+
 void Network::transmit(std::uint8_t from, std::uint8_t to, Frame frame, Delivery delivery) {
   ++frames_sent_;
   Connection& link = connection(from, to);
+  const Duration delay = degrade(from, to, frame);
   const bool corrupt = std::exchange(link.corrupt, false);
   if (profile_.serialize_frames || corrupt) {
     wire::PeerFrameBuilder builder;
@@ -161,7 +183,7 @@ void Network::transmit(std::uint8_t from, std::uint8_t to, Frame frame, Delivery
     }
   }
   Event event = connection_event(EventKind::kFrame, from, to, link.generation);
-  Instant arrival = scheduler_.now() + latency(from, to);
+  Instant arrival = scheduler_.now() + latency(from, to) + delay;
   if (delivery == Delivery::kRetransmitted) arrival += kRetransmitDelay;
   if (delivery != Delivery::kUnordered) {
     arrival = std::max(arrival, link.last_arrival);

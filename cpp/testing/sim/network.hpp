@@ -58,6 +58,14 @@ enum class BlockMode : std::uint8_t {
   kHold,  // frames are delivered when the link is unblocked, as with TCP
 };
 
+// The faults that a test gives a link. See kvcluster.testing.LinkQuality.
+struct LinkQuality {
+  Duration jitter{};
+  std::uint32_t reset_ppm = 0;  // of the frames
+  std::uint32_t corrupt_ppm = 0;
+  std::uint64_t bytes_per_second = 0;  // 0: unlimited
+};
+
 class Network {
  public:
   Network(const Profile& profile, std::uint64_t seed, Scheduler& scheduler, Coverage& coverage);
@@ -83,6 +91,9 @@ class Network {
   [[nodiscard]] bool has_inbound(std::uint8_t from, std::uint8_t to) const {
     return connection(from, to).inbound != 0;
   }
+  [[nodiscard]] bool blocked(std::uint8_t from, std::uint8_t to) const {
+    return connection(from, to).drop_blocks + connection(from, to).hold_blocks > 0;
+  }
   // Returns true if the links between the node and most other nodes are blocked in both directions.
   [[nodiscard]] bool is_isolated(std::uint8_t id) const;
   void send(std::uint8_t from, std::uint8_t to, std::vector<replica::PeerMessage> messages);
@@ -99,6 +110,9 @@ class Network {
   void unblock_all_between(std::uint8_t a, std::uint8_t b);
   void break_connections(std::uint8_t a, std::uint8_t b);
   void set_extra_latency(std::uint8_t from, std::uint8_t to, Duration extra);
+  void set_quality(std::uint8_t from, std::uint8_t to, const LinkQuality& quality) {
+    connection(from, to).quality = quality;
+  }
   void set_extra_loss(std::uint32_t permille) { extra_loss_permille_ = permille; }
   void corrupt_next(std::uint8_t from, std::uint8_t to) { connection(from, to).corrupt = true; }
   // Drops all in-flight and future frames on the node's current outbound connections.
@@ -132,6 +146,8 @@ class Network {
     bool corrupt = false;
     bool healed = false;
     Duration extra_latency{};
+    LinkQuality quality;
+    Instant sent_until{};  // when a link with a bandwidth limit is free again
     std::uint64_t takeovers = 0;
     std::uint8_t drop_blocks = 0;  // number of active faults for each BlockMode
     std::uint8_t hold_blocks = 0;
@@ -144,13 +160,12 @@ class Network {
   [[nodiscard]] const Connection& connection(std::uint8_t from, std::uint8_t to) const {
     return connections_[from * kMaxNodes + to];
   }
-  [[nodiscard]] bool blocked(std::uint8_t from, std::uint8_t to) const {
-    return connection(from, to).drop_blocks + connection(from, to).hold_blocks > 0;
-  }
   [[nodiscard]] Duration latency(std::uint8_t from, std::uint8_t to);
   [[nodiscard]] bool chance(std::uint32_t permille) {
     return permille > 0 && random_.below(1000) < permille;
   }
+  // Applies the link's quality to a frame. Returns its additional delay.
+  [[nodiscard]] Duration degrade(std::uint8_t from, std::uint8_t to, const Frame& frame);
   enum class Delivery : std::uint8_t { kInOrder, kRetransmitted, kUnordered };
   void transmit(std::uint8_t from, std::uint8_t to, Frame frame, Delivery delivery);
   void dial(std::uint8_t from, std::uint8_t to);

@@ -46,7 +46,8 @@ struct Profile {
   std::uint8_t nodes = 3;            // includes spare nodes
   std::uint8_t initial_members = 3;  // the remaining nodes may join later
   InitialState initial_state = InitialState::kFormed;
-  replica::Options replica;  // raft.self and raft.priority are overridden per node
+  bool restarts_nodes = true;  // a supervisor restarts a process that exits
+  replica::Options replica;    // raft.self and raft.priority are overridden per node
   std::array<std::uint32_t, 8> priorities{};
   std::array<bool, 8> short_leader_wait{};  // these use a fraction of replica.election_wait
   std::uint8_t primary = 0;                 // the node that campaigns first, or 0

@@ -8,7 +8,7 @@
 #include <algorithm>
 #include <chrono>
 
-#include "testing/sim/cluster_run.hpp"
+#include "testing/sim/cluster.hpp"
 
 namespace kvcluster::sim {
 namespace {

@@ -74,6 +74,7 @@ Invariants::Invariants(std::size_t nodes, std::int64_t max_drift_ppm)
     : nodes_(nodes + 1), time_check_(nodes, max_drift_ppm) {}
 
 void Invariants::report(Check check, std::uint8_t node, std::string text) {
+  if (check == Check::kTime && !checks_time_) return;
   if (!violation_) violation_ = Violation{check, now_, node, std::move(text)};
 }
 

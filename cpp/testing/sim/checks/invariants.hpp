@@ -112,6 +112,7 @@ class Invariants {
   void report(Check check, std::uint8_t node, std::string text);
   [[nodiscard]] const std::optional<Violation>& violation() const { return violation_; }
   void set_time(Duration elapsed) { now_ = elapsed; }
+  void disable_time_check() { checks_time_ = false; }
   [[nodiscard]] TimeCheck& time_check() { return time_check_; }
 
   // Called when a process starts from `restored`. Synced entries may be missing only up to the
@@ -249,6 +250,7 @@ class Invariants {
   Term commit_term_;  // a term in which committed_ was observed to be committed
   Term newest_term_;
   TimeCheck time_check_;
+  bool checks_time_ = true;
   std::uint64_t elections_ = 0;
   std::uint8_t last_elected_ = 0;
   std::uint64_t transfers_ = 0;

@@ -8,7 +8,6 @@
 
 #include "testing/check/linearizability.hpp"
 #include "testing/sim/cluster.hpp"
-#include "testing/sim/cluster_run.hpp"
 
 namespace kvcluster::sim {
 namespace {

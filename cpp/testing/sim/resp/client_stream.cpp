@@ -41,8 +41,10 @@ class ClientStream::NodeEnd final : public frontend::Socket {
     if (flow != Flow::kPaused && !std::exchange(stream_->deliver_scheduled_, true))
       stream_->run_on_node(stream_->world_.scheduler.now(), &ClientStream::deliver);
   }
-  // No workload reaches the limits on input, idle time or memory.
-  void set_limits(std::size_t /*max_input_bytes*/, Duration /*idle_timeout*/) override {}
+  // The limits on input and memory are not simulated.
+  void set_limits(std::size_t /*max_input_bytes*/, Duration idle_timeout) override {
+    stream_->set_idle_timeout(idle_timeout);
+  }
   void update_memory_usage() override {}
   [[nodiscard]] std::size_t memory_bytes() const override { return 0; }
 
@@ -60,7 +62,9 @@ ClientStream::ClientStream(World& world, Host& host, Link link, Random random,
       random_(random),
       on_change_(std::move(on_change)),
       send_buffer_limit_(random_.chance(1, 4) ? 100 : 64U << 10U),
-      is_slow_reader_(random_.chance(1, 8) && link == Link::kErratic) {}
+      is_slow_reader_(random_.chance(1, 8) && link == Link::kErratic) {
+  if (link == Link::kApplication) send_buffer_limit_ = 4U << 20U;  // Linux's maximum
+}
 
 Duration ClientStream::latency() {
   return world_.profile.latency_min + random_duration(random_, world_.profile.latency_min);
@@ -183,6 +187,19 @@ void ClientStream::deliver() {
   clients.on_closed(id_);
 }
 
+void ClientStream::set_idle_timeout(Duration timeout) {
+  if (std::exchange(idle_timeout_, timeout) == Duration{} && timeout != Duration{})
+    run_on_node(world_.scheduler.now() + timeout, &ClientStream::watch_idleness);
+}
+
+void ClientStream::watch_idleness() {
+  if (idle_timeout_ == Duration{}) return;
+  frontend::Clients& clients = host_.frontend().clients();
+  const Instant now = world_.scheduler.now();
+  if (now - active_at() >= idle_timeout_ && !clients.is_waiting(id_)) return clients.on_closed(id_);
+  run_on_node(now + idle_timeout_, &ClientStream::watch_idleness);
+}
+
 // --- from the node to the client ---
 
 void ClientStream::flush() {
@@ -193,7 +210,7 @@ void ClientStream::flush() {
     const BytesView sent =
         output_.front(scratch).substr(0, send_buffer_limit_ - send_buffer_.size());
     send_buffer_ += sent;
-    if (!has_hung_up()) sent_in_time_ += sent;
+    if (!has_hung_up() && link_ != Link::kApplication) sent_in_time_ += sent;
     is_reset_ = is_client_gone_;
     output_.consume(sent.size());
     schedule_read();

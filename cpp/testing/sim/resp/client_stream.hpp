@@ -22,6 +22,7 @@ enum class Link : std::uint8_t {
   kErratic,       // writes may be split at any byte and delayed, and replies may be read slowly
   kPrompt,        // adds only its latency
   kSharesFaults,  // like kPrompt, but carries nothing while the node is cut off (Host::is_cut_off)
+  kApplication,   // like kPrompt, with the large buffers of a real socket
 };
 
 class ClientStream : public std::enable_shared_from_this<ClientStream> {
@@ -95,6 +96,8 @@ class ClientStream : public std::enable_shared_from_this<ClientStream> {
   void receive(std::size_t segments);
   void on_readable();
   void deliver();
+  void set_idle_timeout(Duration timeout);
+  void watch_idleness();
   void schedule_read();
   void read();
 
@@ -130,6 +133,7 @@ class ClientStream : public std::enable_shared_from_this<ClientStream> {
   bool deliver_scheduled_ = false;
   bool flush_scheduled_ = false;
   bool is_write_blocked_ = false;
+  Duration idle_timeout_{};  // zero: none
   frontend::Flow flow_ = frontend::Flow::kReading;
   Bytes input_;
   wire::OutputBuffer output_;

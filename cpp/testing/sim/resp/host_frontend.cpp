@@ -9,7 +9,6 @@
 #include "testing/sim/resp/client_stream.hpp"
 
 namespace kvcluster::sim {
-namespace {
 
 settings::NodeOptions frontend_options(const Profile& profile, const replica::Options& replica) {
   settings::NodeOptions options;
@@ -28,13 +27,13 @@ settings::NodeOptions frontend_options(const Profile& profile, const replica::Op
   return options;
 }
 
-}  // namespace
-
-HostFrontend::HostFrontend(Host& host, const replica::Options& replica)
+HostFrontend::HostFrontend(Host& host, settings::NodeOptions options)
     : LocalNode(host.now()),
       host_(host),
-      options_(frontend_options(host.world_.profile, replica)),
-      address_(fmt::format("node{}:6379", host.id())),
+      options_(std::move(options)),
+      address_(options_.advertise.empty()
+                   ? fmt::format("node{}:6379", host.id())
+                   : fmt::format("{}:{}", options_.advertise, options_.port)),
       leader_seen_at_(host.world_.scheduler.now()),
       clients_(*this, host) {
   clients_.on_stop_accepting = [this] { is_accepting_ = false; };

@@ -9,15 +9,20 @@
 
 #include "frontend/clients/clients.hpp"
 #include "frontend/local_node.hpp"
+#include "testing/sim/profile.hpp"
 
 namespace kvcluster::sim {
 
 class ClientStream;
 class Host;  // NOLINT(cppcoreguidelines-virtual-class-destructor): Host is final
 
+// Returns the settings of a node that `profile` configures.
+[[nodiscard]] settings::NodeOptions frontend_options(const Profile& profile,
+                                                     const replica::Options& replica);
+
 class HostFrontend final : frontend::LocalNode {
  public:
-  HostFrontend(Host& host, const replica::Options& replica);
+  HostFrontend(Host& host, settings::NodeOptions options);
 
   [[nodiscard]] frontend::Clients& clients() { return clients_; }
   [[nodiscard]] const frontend::Clients& clients() const { return clients_; }

@@ -1,10 +1,10 @@
-#include "server/node_config.hpp"
+#include "frontend/node_config.hpp"
 
 #include <algorithm>
 #include <chrono>
 #include <cstddef>
 
-namespace kvcluster::server {
+namespace kvcluster::frontend {
 namespace {
 
 // Replies that have not reached a connection yet may use 1/32 of the client memory.
@@ -103,4 +103,4 @@ node::Options make_node_config(const settings::NodeOptions& options, std::uint64
   return config;
 }
 
-}  // namespace kvcluster::server
+}  // namespace kvcluster::frontend

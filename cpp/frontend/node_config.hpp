@@ -6,7 +6,7 @@
 #include "node/options.hpp"
 #include "settings/node_options.hpp"
 
-namespace kvcluster::server {
+namespace kvcluster::frontend {
 
 // An incarnation is the random ID of a data directory. `fresh_incarnation` is used only if the
 // directory is new.
@@ -15,4 +15,4 @@ namespace kvcluster::server {
                                              const raft::Incarnation& fresh_incarnation,
                                              const kv::SubscriberView& subscribers);
 
-}  // namespace kvcluster::server
+}  // namespace kvcluster::frontend
