@@ -7,6 +7,7 @@
 #include "bindings.hpp"
 #include "casters.hpp"
 #include "errors.hpp"
+#include "gil.hpp"
 #include "kv/state/cluster_settings.hpp"
 #include "migrate/rdb_export.hpp"
 #include "node/directory_state.hpp"
@@ -65,7 +66,7 @@ void apply_directory_log(DirectoryState& self) {
 // Streams the state to `sink` in chunks, because it may not fit in memory.
 void write_directory(DirectoryState& self, const py::function& sink) {
   value_or_throw(self.write_to([&sink](BytesView chunk) {
-    sink(py::bytes(chunk.data(), chunk.size()));
+    call_python(sink, py::bytes(chunk.data(), chunk.size()));
     return Status();
   }));
 }
@@ -73,11 +74,11 @@ void write_directory(DirectoryState& self, const py::function& sink) {
 ExportSummary write_directory_rdb(const DirectoryState& self, WallMillis wall_ms,
                                   bool new_listpacks, const py::function& sink,
                                   bool drop_field_ttls) {
-  const py::gil_scoped_release unlocked;
+  const WithoutGil unlocked;
   return migrate::export_rdb(*value_or_throw(self.state()),
-                             {wall_ms, new_listpacks, drop_field_ttls}, [&sink](BytesView chunk) {
-                               const py::gil_scoped_acquire locked;
-                               sink(py::bytes(chunk.data(), chunk.size()));
+                             {wall_ms, new_listpacks, drop_field_ttls}, [&](BytesView chunk) {
+                               const WithGil locked(unlocked);
+                               call_python(sink, py::bytes(chunk.data(), chunk.size()));
                              });
 }
 
@@ -105,7 +106,7 @@ py::dict stored_settings(const DirectoryState& self) {
 template <typename Consumer>
 void feed_without_gil(Consumer& consumer, const py::bytes& data) {
   const BytesView bytes = view(data);
-  const py::gil_scoped_release unlocked;
+  const WithoutGil unlocked;
   if constexpr (std::is_same_v<Consumer, SnapshotCheck>) {
     value_or_throw(consumer.feed(bytes));
   } else {
@@ -155,7 +156,7 @@ void register_backup(py::module_& module) {
       module, "Directory",
       "Read-only view of a stopped node's data directory, including its entire log.")
       .def(py::init([](const std::string& path, bool salvage) {
-             const py::gil_scoped_release unlocked;
+             const WithoutGil unlocked;
              return value_or_throw(salvage ? DirectoryState::salvage(path)
                                            : DirectoryState::open(path));
            }),
@@ -200,7 +201,7 @@ void register_backup(py::module_& module) {
           "replay",
           [](DirectoryState& self, const py::bytes& frames, Index index, WallMillis wall_ms) {
             const BytesView bytes = view(frames);
-            const py::gil_scoped_release unlocked;
+            const WithoutGil unlocked;
             return value_or_throw(self.replay(bytes, {.index = index, .wall = wall_ms}));
           },
           py::arg("frames"), py::arg("until_index"), py::arg("until_wall_ms"),
@@ -217,7 +218,7 @@ void register_backup(py::module_& module) {
       .def(
           "skip", [](DirectoryState& self, Index index) { value_or_throw(self.skip(index)); },
           py::arg("index"), "Replaces an unapplied entry with a no-op. Raises ValueError.")
-      .def("apply_log", &apply_directory_log, py::call_guard<py::gil_scoped_release>(),
+      .def("apply_log", &apply_directory_log, ReleaseGil(),
            "Applies the log in memory. If an entry causes a crash, it is reported on stderr.")
       .def("write_rdb", &write_directory_rdb, py::arg("wall_ms"), py::arg("new_listpacks"),
            py::arg("sink"), py::arg("drop_field_ttls") = false,
@@ -235,9 +236,9 @@ void register_backup(py::module_& module) {
            "Writes the next chunk. Raises Corruption or StorageError.")
       .def("resume_ttls", &CheckedRestore::resume_ttls, py::arg("wall_ms"),
            "Makes the TTLs continue from `wall_ms` when the new cluster forms.")
-      .def("finish", &CheckedRestore::finish, py::call_guard<py::gil_scoped_release>(),
+      .def("finish", &CheckedRestore::finish, ReleaseGil(),
            "Syncs the directory. Raises StorageError, or Corruption if the stream is truncated.")
-      .def("abandon", &CheckedRestore::abandon, py::call_guard<py::gil_scoped_release>(),
+      .def("abandon", &CheckedRestore::abandon, ReleaseGil(),
            "Deletes the partially restored files.");
 }
 

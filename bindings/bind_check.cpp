@@ -9,6 +9,7 @@
 #include "bindings.hpp"
 #include "casters.hpp"
 #include "errors.hpp"
+#include "gil.hpp"
 #include "testing/check/linearizability.hpp"
 
 namespace kvcluster::python {
@@ -96,7 +97,7 @@ void register_check(py::module_& module) {
       [](const std::vector<RawOperation>& operations, std::uint64_t max_explored,
          std::uint64_t max_memory_bytes) {
         const History history = to_history(operations);
-        const py::gil_scoped_release unlocked;
+        const WithoutGil unlocked;
         return check::check_linearizable(
             history, {.max_explored = max_explored, .max_memory_bytes = max_memory_bytes});
       },
@@ -107,7 +108,7 @@ void register_check(py::module_& module) {
       "check_by_index",
       [](const std::vector<RawOperation>& operations) {
         const History history = to_history(operations);
-        const py::gil_scoped_release unlocked;
+        const WithoutGil unlocked;
         return check::check_by_index(history);
       },
       py::arg("operations"),

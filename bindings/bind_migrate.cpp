@@ -5,6 +5,7 @@
 #include "bindings.hpp"
 #include "casters.hpp"
 #include "errors.hpp"
+#include "gil.hpp"
 #include "migrate/rdb_import.hpp"
 
 namespace kvcluster::python {
@@ -34,17 +35,17 @@ migrate::ImportReport convert_rdb_file(const py::function& read, std::uint64_t s
                                        std::optional<std::int64_t> now_ms,
                                        const std::map<std::uint64_t, std::uint64_t>& databases) {
   py::bytes chunk;
+  const WithoutGil unlocked;
   const auto next_chunk = [&]() -> Result<BytesView> {
-    const py::gil_scoped_acquire locked;
-    chunk = read();
+    const WithGil locked(unlocked);
+    chunk = call_python(read);
     return view(chunk);
   };
   const auto write_batch = [&](BytesView commands, std::uint64_t keys) {
     if (!sink) return;
-    const py::gil_scoped_acquire locked;
-    (*sink)(py::bytes(commands.data(), commands.size()), keys);
+    const WithGil locked(unlocked);
+    call_python(*sink, py::bytes(commands.data(), commands.size()), keys);
   };
-  const py::gil_scoped_release unlocked;
   return value_or_throw(migrate::convert_rdb(next_chunk, size,
                                              {.max_request_bytes = max_request_bytes,
                                               .overwrite = overwrite,

@@ -6,6 +6,7 @@
 #include "bindings.hpp"
 #include "casters.hpp"
 #include "errors.hpp"
+#include "gil.hpp"
 #include "owned_node.hpp"
 
 namespace kvcluster::python {
@@ -13,7 +14,6 @@ namespace kvcluster::python {
 using settings::NodeOptions;
 
 void register_node(py::module_& module) {
-  using ReleaseGil = py::call_guard<py::gil_scoped_release>;
   py::class_<OwnedNode>(
       module, "Node",
       "An in-process node with three background threads. Blocking calls release the GIL. Methods "

@@ -11,6 +11,7 @@
 #include "bindings.hpp"
 #include "casters.hpp"
 #include "errors.hpp"
+#include "gil.hpp"
 #include "testing/sim/replay_line.hpp"
 #include "testing/sim/shrink.hpp"
 #include "testing/sim/simulation.hpp"
@@ -145,7 +146,7 @@ void register_sim(py::module_& module) {
          bool fill_disks, bool timeline, bool history) {
         const SimulationOptions options =
             make_options(seed, time_us, dropped, fill_disks, timeline, history);
-        const py::gil_scoped_release unlocked;
+        const WithoutGil unlocked;
         return sim::simulate(options);
       },
       py::arg("seed"), py::kw_only(), py::arg("time_us"), py::arg("dropped"), py::arg("fill_disks"),
@@ -157,7 +158,7 @@ void register_sim(py::module_& module) {
          bool fill_disks, std::uint32_t max_runs) {
         const SimulationOptions options =
             make_options(seed, time_us, dropped, fill_disks, false, false);
-        const py::gil_scoped_release unlocked;
+        const WithoutGil unlocked;
         if (!sim::simulate(options).violation) throw py::value_error("the run has no violation");
         return sim::replay_line(sim::shrink(options, max_runs).options);
       },

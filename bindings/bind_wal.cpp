@@ -3,6 +3,7 @@
 #include "casters.hpp"
 #include "checked_wal.hpp"
 #include "errors.hpp"
+#include "gil.hpp"
 #include "storage/directory/identity.hpp"
 #include "storage/posix_disk.hpp"
 #include "storage/wal/wal.hpp"
@@ -56,7 +57,6 @@ void register_wal(py::module_& module) {
   register_values(module);
   module.def("identity_of", &identity_of, py::arg("directory"),
              "Reads the log identity from a node's data directory.");
-  using ReleaseGil = py::call_guard<py::gil_scoped_release>;
   // Getters also release the GIL, because a slow sync may be holding the mutex.
   const auto without_gil = [](auto getter) { return py::cpp_function(getter, ReleaseGil()); };
   py::class_<CheckedWal>(
