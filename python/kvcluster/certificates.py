@@ -5,6 +5,7 @@ from __future__ import annotations
 import ipaddress
 import ssl
 import tempfile
+import time
 from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
@@ -18,6 +19,8 @@ from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
 _CA_DAYS = 20 * 365
 _MAX_CLOCK_SKEW = timedelta(hours=1)
+# From <linux/time.h>. Like OpenSSL, this clock ignores a test's freezegun or time-machine.
+_CLOCK_REALTIME_COARSE = 5
 
 
 @dataclass(frozen=True, slots=True)
@@ -135,7 +138,7 @@ def _prepare(
     name: str, days: float, *, is_ca: bool
 ) -> tuple[ec.EllipticCurvePrivateKey, x509.CertificateBuilder]:
     key = ec.generate_private_key(ec.SECP256R1())  # All clients support P-256.
-    now = datetime.now(UTC)
+    now = datetime.fromtimestamp(time.clock_gettime(_CLOCK_REALTIME_COARSE), UTC)
     expiry = now + timedelta(days=days)
     usage = x509.KeyUsage(
         digital_signature=True,

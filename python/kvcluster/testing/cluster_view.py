@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import time
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any, NamedTuple, TypeVar
@@ -22,6 +21,7 @@ from kvcluster.client.replies import KeyValue, Member, NodeStatus, text
 from kvcluster.client.sync import Client
 from kvcluster.errors import KvError, NodeFailed, Timeout, Unavailable, from_reply
 from kvcluster.process.timeline import Event
+from kvcluster.testing import clock
 from kvcluster.testing.cluster_parts import Process
 from kvcluster.testing.waiting import WAIT_SECONDS, attach_note, wait_until
 from kvcluster.text.wording import format_list, nodes
@@ -29,6 +29,15 @@ from kvcluster.text.wording import format_list, nodes
 T = TypeVar("T")
 # A query that gets no reply in this time is repeated on a new connection.
 _ATTEMPT_SECONDS = 5.0
+# The faults that last, and the actions that end them.
+_ENDED_BY = {
+    **dict.fromkeys(["killed", "terminated"], ("restarted",)),
+    "paused": ("resumed", "killed", "terminated"),
+    **dict.fromkeys(["partitioned", "cut", "ring", "degraded"], ("healed",)),
+    **dict.fromkeys(["delayed_connections", "silenced_connections"], ("healed",)),
+    **dict.fromkeys(["slow_disk", "hung_disk", "short_writes"], ("healed", "healed_disk")),
+    "full_disk": ("healed", "healed_disk", "freed_disk"),
+}
 
 
 class Progress(NamedTuple):
@@ -64,6 +73,7 @@ class ClusterView(ABC):
         self._addresses: dict[int, Address] = {}  # Of current and former members.
         self._processes: Mapping[int, Process] = {}
         self._actions: list[Event] = []
+        self._test_start: Event | None = None
         self._probes: dict[int, redis.Redis] = {}
         self._query_errors: dict[int, str] = {}  # A successful query removes the entry.
         self._cut_links: frozenset[tuple[int, int]] = frozenset()
@@ -265,8 +275,31 @@ class ClusterView(ABC):
     def _report(self) -> tuple[str, str]:
         """Returns the title and the text of the timeline that a failure shows."""
 
+    def _begin_test(self) -> None:
+        """Makes the report of a failure omit everything so far, except the faults that last."""
+        lasting: list[Event] = []
+        for action in self._actions:
+            node = action.fields.get("peer")  # 0 if the action concerns all nodes.
+            lasting = [
+                fault
+                for fault in lasting
+                if action.name not in _ENDED_BY[fault.name] or node not in (0, fault.fields["peer"])
+            ]
+            if action.name in _ENDED_BY:
+                lasting.append(action)
+        faults = "; ".join(dict.fromkeys(fault.message for fault in lasting))
+        message = "the test starts" + (f" with earlier faults: {faults}" if faults else "")
+        self._test_start = Event(clock.wall(), 0, "test_started", message)
+        self._query_errors.clear()
+
+    def _test_timeline(self) -> list[Event]:
+        """Returns the part of the timeline since `_begin_test`, for `_report`."""
+        if (start := self._test_start) is None:
+            return self.timeline()
+        return [start, *(event for event in self.timeline() if event.time >= start.time)]
+
     def _record(self, node: int, name: str, message: str) -> None:
-        self._actions.append(Event(time.time(), 0, name, message, {"peer": node}))
+        self._actions.append(Event(clock.wall(), 0, name, message, {"peer": node}))
 
     def _progress(self, among: Iterable[int] | None = None) -> dict[int, Progress]:
         """Asks these nodes, or all nodes, once. Omits those that do not reply."""

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import threading
-import time
 from collections.abc import Callable
 from concurrent.futures import Future
 from dataclasses import dataclass
@@ -14,7 +13,9 @@ import redis.asyncio
 
 from kvcluster.client.directory import parse_address
 from kvcluster.client.replies import NodeStatus, node_status
+from kvcluster.testing import clock
 from kvcluster.testing.cluster_view import ClusterView
+from kvcluster.testing.tcp_proxy import EventLoop
 
 INTERVAL_SECONDS = 0.05
 
@@ -66,8 +67,8 @@ async def follow_node(
                 error = f"no reply from {address} within {timeout} s"
             except redis.RedisError as exc:
                 error = str(exc)
-            callback(Sample(time.time(), node, status, error))
-            await asyncio.sleep(interval - time.monotonic() % interval)
+            callback(Sample(clock.wall(), node, status, error))
+            await asyncio.sleep(interval - clock.monotonic() % interval)
 
 
 class Sampler:
@@ -86,9 +87,12 @@ class Sampler:
         self._closed: Future[None] = Future()
         addresses = {node: cluster.address(node) for node in cluster.ids}
         sampling = self._sample(addresses, interval=interval, **cluster.client_options)
-        self._thread = threading.Thread(
-            target=asyncio.run, args=(sampling,), name="kvcluster-samples", daemon=True
-        )
+
+        def run() -> None:
+            with asyncio.Runner(loop_factory=EventLoop) as runner:
+                runner.run(sampling)
+
+        self._thread = threading.Thread(target=run, name="kvcluster-samples", daemon=True)
         self._thread.start()
 
     def close(self) -> None:

@@ -14,6 +14,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Itera
 from typing import Any, TypeAlias, TypeVar
 
 from kvcluster.client.directory import Address
+from kvcluster.testing import clock
 
 T = TypeVar("T")
 # Takes an accepted connection and its remote address.
@@ -36,11 +37,18 @@ def _close_all() -> None:
 os.register_at_fork(after_in_child=_close_all)
 
 
+class EventLoop(asyncio.SelectorEventLoop):
+    """An event loop whose timers fire while a test freezes Python's clock."""
+
+    def time(self) -> float:
+        return clock.monotonic()
+
+
 class TcpProxy:
     """Runs one task for each accepted connection, on an event loop in a background thread."""
 
     def __init__(self, thread_name: str) -> None:
-        self._loop = asyncio.new_event_loop()
+        self._loop = EventLoop()
         self._listeners: list[socket.socket] = []
         self._relays: dict[socket.socket, asyncio.Task[None]] = {}
         self._thread = threading.Thread(
@@ -59,9 +67,9 @@ class TcpProxy:
     def _call(self, work: Coroutine[Any, Any, T]) -> T:
         return asyncio.run_coroutine_threadsafe(work, self._loop).result(_CALL_TIMEOUT_SECONDS)
 
-    async def _listen(self, serve: _Serve) -> int:
-        """Listens on a new loopback port, and returns its number."""
-        listener = socket.create_server(("127.0.0.1", 0))
+    async def _listen(self, serve: _Serve, listener: socket.socket | None = None) -> int:
+        """Accepts connections on `listener` or on a new loopback port. Returns the port."""
+        listener = listener or socket.create_server(("127.0.0.1", 0))
         self._listeners.append(listener)
         _sockets.add(listener)
         listener.setblocking(False)

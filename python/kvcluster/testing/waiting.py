@@ -11,6 +11,8 @@ from contextvars import ContextVar
 from pathlib import Path
 from typing import Any, TypeVar
 
+from kvcluster.testing import clock
+
 T = TypeVar("T")
 
 # The default limit of a wait. It detects a hang, and allows for a busy machine.
@@ -53,7 +55,7 @@ def wait_until(
         Timeout: The timeout expired. The message includes the last error of `condition`.
         NodeFailed: `process` exited. The message includes that error too.
     """
-    start = time.monotonic()
+    start = clock.monotonic()
     timeout = min(timeout, max(_enclosing_deadline.get() - start, 0))
     last_error: Exception | None = None
     token = _enclosing_deadline.set(start + timeout)
@@ -65,7 +67,7 @@ def wait_until(
             except retry_on as error:
                 last_error = error
             exit_code = None if process is None else process.poll()
-            waited = time.monotonic() - start
+            waited = clock.monotonic() - start
             if exit_code is not None or waited >= timeout:
                 raise _failure(what, timeout, exit_code, last_error) from last_error
             pause = min(max(waited * _PAUSE_SHARE, _PAUSE_SECONDS_MIN), _PAUSE_SECONDS_MAX)
