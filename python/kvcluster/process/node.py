@@ -5,13 +5,13 @@ from __future__ import annotations
 import os
 import signal
 import subprocess
+import threading
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
 from kvcluster.client.directory import Address
 from kvcluster.errors import NodeFailed
-from kvcluster.process.sockets import has_socket, socket_inode
 from kvcluster.process.timeline import parse_line
 
 # The report of a crash has a reason and a stack trace.
@@ -86,6 +86,15 @@ def plan_node(
     )
 
 
+def require_owner(owner_pid: int) -> None:
+    """Raises `RuntimeError` in a forked child, which cannot wait for its parent's processes."""
+    if os.getpid() != owner_pid:
+        raise RuntimeError(
+            f"a forked child cannot control or watch the nodes of process {owner_pid}: "
+            "make this call in that process, and give the child only the URL or the addresses"
+        )
+
+
 class NodeProcess:
     """Starts a node and appends its output to `spec.log`.
 
@@ -96,6 +105,7 @@ class NodeProcess:
         self.spec = spec
         self.paused = False
         self.expected_codes = {0}
+        self._owner_pid = os.getpid()
         # KVSTORE_* variables configure one particular server, such as that of the container image.
         inherited = {
             name: value for name, value in os.environ.items() if not name.startswith("KVSTORE_")
@@ -116,17 +126,18 @@ class NodeProcess:
 
     @property
     def running(self) -> bool:
-        return self._process.poll() is None
+        return self.exit_code is None
 
     @property
     def exit_code(self) -> int | None:
         """The exit code: None while the process runs, or -N if signal N killed it."""
+        require_owner(self._owner_pid)
         return self._process.poll()
 
     @property
     def failure(self) -> str | None:
         """Describes an exit whose code is not in `expected_codes`, with the end of the log."""
-        code = self.exit_code
+        code = self._process.poll()  # 0 in a forked child.
         if code is None or code in self.expected_codes:
             return None
         cause = f" ({signal.strsignal(-code)})" if code < 0 else ""
@@ -166,13 +177,16 @@ class NodeProcess:
         self.resume()
         self.expect_exit(-signal.SIGTERM)  # The node may not have installed its handler yet.
         self._process.terminate()
-        try:
-            return self._process.wait(timeout)
-        except subprocess.TimeoutExpired:
+        # The timeout of `Popen.wait` would not expire while a test freezes Python's clock.
+        waiter = threading.Thread(target=self.wait, daemon=True)
+        waiter.start()
+        waiter.join(timeout)
+        if waiter.is_alive():
             self.kill()
             raise NodeFailed(
                 f"node {self.spec.id} did not exit within {timeout} s of SIGTERM and was killed"
-            ) from None
+            )
+        return self.wait()
 
     def pause(self) -> None:
         """Sends SIGSTOP and waits until the process has stopped."""
@@ -199,12 +213,3 @@ class NodeProcess:
     def last_message(self) -> str:
         """Returns the message of the last log line."""
         return "".join(self.last_messages(1)).removeprefix("kvstore: ")
-
-
-def connected_node(
-    processes: Mapping[int, NodeProcess], local: Address, remote: Address
-) -> int | None:
-    """Returns the ID of the node that owns the IPv4 socket with these addresses, if any."""
-    inode = socket_inode(local, remote)
-    owners = (node for node, each in processes.items() if has_socket(each.pid, inode))
-    return next(owners, None) if inode else None

@@ -51,8 +51,8 @@ class LocalCluster(LocalNodes):
         directory: Directory for data and logs, kept after `close`. Defaults to a temporary one.
         keep_logs: Directory that receives a copy of the logs on `close`.
         faults: Enable network and disk fault injection. Disable it for benchmarks.
-        network: `proxy` routes peer traffic through this process. `namespaces` cuts links in the
-            kernel instead. It requires root and `ip`, sets a password, and cannot degrade links.
+        network: `proxy` routes peer traffic through a proxy process. `namespaces` cuts links in
+            the kernel. It requires root and `ip`, sets a password, and cannot degrade links.
         tls: Require TLS from clients. The attribute `authority` is the CA.
         seed: Random seed for link faults.
         follower_mode: `proxy` or `reject`.
@@ -108,7 +108,6 @@ class LocalCluster(LocalNodes):
         self._peer_ports: dict[int, ReservedPort] = {}  # Behind the link proxy.
         self._peer_addresses: dict[int, Address] = {}
         self._started = False
-        self._owner_pid = os.getpid()
 
     def start(
         self, *, timeout: float = WAIT_SECONDS, on_failure: Callable[[], object] = lambda: None
@@ -125,6 +124,7 @@ class LocalCluster(LocalNodes):
         if self._started:
             raise ValueError("the cluster is already started: use restart() to restart a node")
         self._started = True
+        self._owner_pid = os.getpid()
         atexit.register(self.close)
         open_clusters.append(self)
         try:
@@ -226,7 +226,8 @@ class LocalCluster(LocalNodes):
             self._links = NamespaceNetwork(self.ids, self._guard)
             self._make_password()
         elif self._faults:
-            self._links = LinkProxy(self._connected_node, seed=self._seed)
+            self._links = LinkProxy(seed=self._seed)
+            self._guard.watch(self._links.pid)
         given = set(self._flags).union(*self._node_flags.values())
         if given & {"requirepass-file", "tls-ca-file"} and "peer-secret-file" not in given:
             secret = self._write_secret("peer-secret", secrets.token_hex(32))

@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-import threading
+import os
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from pathlib import Path
 
-from kvcluster.client.directory import Address
-from kvcluster.process.node import NodeProcess, NodeSpec, connected_node
+from kvcluster.process.node import NodeProcess, NodeSpec, require_owner
 from kvcluster.process.timeline import Event, read_log, summary_text
+from kvcluster.testing.cluster_parts import Links, Process
 from kvcluster.testing.disk_faults import DiskFaults
 from kvcluster.testing.guard import Guard
 from kvcluster.testing.link_proxy import LinkProxy
@@ -32,7 +32,7 @@ class LocalNodes(LocalUrl):
         self._disks: dict[int, DiskFaults] = {}
         self._links: LinkProxy | NamespaceNetwork | None = None
         self._guard: Guard | None = None
-        self._launch_lock = threading.Lock()
+        self._owner_pid = os.getpid()
 
     def pid(self, node: int) -> int:
         """Returns the ID of the node's most recent process."""
@@ -87,21 +87,32 @@ class LocalNodes(LocalUrl):
 
     def _launch(self, node: int) -> None:
         disk = self._disks.get(node)
-        with self._launch_lock:
-            pending = disk.pending_exit_codes if disk is not None else set()
+        pending = disk.pending_exit_codes if disk is not None else set()
+        pid = 0
+        self._announce_pid(node, None)
+        try:
             process = NodeProcess(self._specs[node], environment=disk.environment if disk else None)
             process.expected_codes |= pending
             self._processes[node] = process
+            pid = process.pid
+        finally:
+            self._announce_pid(node, pid)
         if disk is not None:
             disk.on_fatal_fault = process.expect_exit
         if self._guard is not None:
             self._guard.watch(process.pid)
 
-    def _connected_node(self, local: Address, remote: Address) -> int | None:
-        # A new node can connect before its process ID is recorded.
-        with self._launch_lock:
-            processes = dict(self._processes)
-        return connected_node(processes, local, remote)
+    def _announce_pid(self, node: int, pid: int | None) -> None:
+        if isinstance(self._links, LinkProxy):
+            self._links.set_pid(node, pid)
+
+    def _process(self, node: int) -> Process:
+        require_owner(self._owner_pid)
+        return super()._process(node)
+
+    def _require_faults(self) -> Links:
+        require_owner(self._owner_pid)
+        return super()._require_faults()
 
     def _after_exit(self, node: int) -> None:
         if self._guard is not None:
@@ -116,4 +127,4 @@ class LocalNodes(LocalUrl):
 
     def _report(self) -> tuple[str, str]:
         title = f"The timeline of the cluster in {self.directory}:\n"
-        return title, summary_text(self.timeline()).rstrip()
+        return title, summary_text(self._test_timeline()).rstrip()

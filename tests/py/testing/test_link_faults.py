@@ -8,7 +8,6 @@ from typing import Any
 import pytest
 
 from kvcluster import Client, LocalCluster, Unavailable
-from kvcluster.client.directory import Address
 from kvcluster.client.retry import NO_REPLY
 from kvcluster.process.node import NodeProcess
 from kvcluster.process.sockets import has_socket, socket_inode
@@ -86,9 +85,13 @@ def test_owner_of_connection_is_found(monkeypatch: pytest.MonkeyPatch, has_sock_
 
 
 def add_routes(proxy: LinkProxy, target: socket.socket) -> int:
-    """Routes nodes 1 and 2 to the target, and returns the proxy port of node 2."""
+    """Routes nodes 1 and 2 to the target, and returns the proxy port of node 2.
+
+    The test process impersonates node 1.
+    """
     port = target.getsockname()[1]
     proxy.add(1, port)
+    proxy.set_pid(1, os.getpid())
     return proxy.add(2, port)
 
 
@@ -105,14 +108,9 @@ def is_closed_by_peer(connection: socket.socket) -> bool:
     return True
 
 
-def from_node_1(_local: Address, _remote: Address) -> int:
-    """Attributes every connection to node 1, which the test process impersonates."""
-    return 1
-
-
 def test_close_drops_connections_to_stalled_target() -> None:
     with socket.create_server(("127.0.0.1", 0)) as target:
-        proxy = LinkProxy(from_node_1)
+        proxy = LinkProxy()
         with socket.create_connection(("127.0.0.1", add_routes(proxy, target))) as sender:
             sender.settimeout(0.2)
             with pytest.raises(TimeoutError):
@@ -127,7 +125,7 @@ def test_close_drops_connections_to_stalled_target() -> None:
 
 def test_close_drops_newly_accepted_connection() -> None:
     with socket.create_server(("127.0.0.1", 0)) as target:
-        proxy = LinkProxy(from_node_1)
+        proxy = LinkProxy()
         with socket.create_connection(("127.0.0.1", add_routes(proxy, target))) as sender:
             proxy.close()
             assert is_closed_by_peer(sender)
@@ -135,7 +133,7 @@ def test_close_drops_newly_accepted_connection() -> None:
 
 def test_close_drops_connections_inherited_by_fork() -> None:
     with socket.create_server(("127.0.0.1", 0)) as target:
-        proxy = LinkProxy(from_node_1)
+        proxy = LinkProxy()
         port = add_routes(proxy, target)
         with socket.create_connection(("127.0.0.1", port)) as sender:
             accepted, _ = target.accept()
@@ -149,7 +147,7 @@ def test_close_drops_connections_inherited_by_fork() -> None:
 
 def test_cut_link_keeps_only_newest_connection() -> None:
     with socket.create_server(("127.0.0.1", 0)) as target:
-        proxy = LinkProxy(from_node_1)
+        proxy = LinkProxy()
         address = ("127.0.0.1", add_routes(proxy, target))
         proxy.cut([(1, 2)])
         with socket.create_connection(address) as older, socket.create_connection(address) as newer:
@@ -179,9 +177,27 @@ def test_connection_made_during_a_slow_launch_is_attributed(
     launched: list[float] = []
     leader, node = cluster.wait_for_leader(), cluster.followers()[0]
     cluster.kill(node)
-    monkeypatch.setattr("kvcluster.testing.cluster_processes.NodeProcess", launch_slowly)
+    monkeypatch.setattr("kvcluster.testing.local_nodes.NodeProcess", launch_slowly)
     cluster.restart(node)
     cluster.wait_for(lambda: cluster.arrivals(node, leader)[-1] > launched[0], what="an arrival")
+
+
+def test_links_work_while_the_test_holds_the_gil(cluster: LocalCluster) -> None:
+    leader, follower = cluster.wait_for_leader(), cluster.followers()[0]
+
+    def has_arrival_during_call() -> bool:
+        start = time.monotonic()
+        sum(range(20_000_000))
+        third = (time.monotonic() - start) / 3
+        return any(third < at - start < 2 * third for at in cluster.arrivals(leader, follower))
+
+    cluster.wait_for(has_arrival_during_call, what="waiting for a heartbeat")
+
+
+def test_unknown_link_is_rejected(cluster: LocalCluster) -> None:
+    with pytest.raises(ValueError, match="no link from node 1 to node 9"):
+        cluster.cut(1, 9)
+    cluster.heal()
 
 
 def write_keys(client: Client, prefix: str, count: int = 50) -> None:

@@ -22,7 +22,7 @@ OWNER_SCRIPT = """
 import os, signal, sys
 from kvcluster import LocalCluster
 cluster = LocalCluster(nodes=3).start()
-print(cluster.directory, *(cluster.pid(node) for node in cluster.ids), flush=True)
+print(cluster.directory, cluster._links.pid, *map(cluster.pid, cluster.ids), flush=True)
 {epilogue}
 """
 
@@ -293,3 +293,39 @@ def test_status_and_hash_query_only_given_node(cluster: LocalCluster, client: Cl
         cluster.status(follower)
     with pytest.raises(Unavailable):
         cluster.full_hash(follower)
+
+
+FAULTS_IN_CHILD = """
+from functools import partial
+if os.fork() == 0:
+    names = "kill", "stop", "pause", "resume", "restart", "isolate", "remove_node"
+    calls = [cluster.kill_all, cluster.add_node, cluster.heal, cluster.cut_connections]
+    for call in calls + [partial(getattr(cluster, name), 1) for name in names]:
+        try:
+            print(call, "returned", call(), flush=True)
+        except RuntimeError as error:
+            assert "a forked child cannot" in str(error)
+    os._exit(0)
+print(os.wait()[1], *cluster.assert_hashes_equal().nodes)
+"""
+
+
+def test_faults_raise_in_a_forked_child() -> None:
+    output, _ = spawn_owner(FAULTS_IN_CHILD).communicate()
+    assert output.splitlines()[1:] == ["0 1 2 3"]
+
+
+def test_report_omits_earlier_tests_except_for_lasting_faults(cluster: LocalCluster) -> None:
+    first, second = cluster.followers()
+    cluster.slow_disk(first, 1)
+    cluster.heal()
+    cluster.restart(first)
+    cluster.delay(1)
+    cluster._begin_test()
+    cluster.pause(second)
+    cluster.attach_timeline(error := AssertionError())
+    lines = error.__notes__[0].splitlines()
+    assert [line.partition("harness: ")[2] for line in lines if "harness: " in line] == [
+        "the test starts with earlier faults: all links: 1 ms delay",
+        f"node {second} paused with SIGSTOP",
+    ]
