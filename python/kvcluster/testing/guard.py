@@ -8,6 +8,7 @@ It holds pidfds, so PID reuse cannot make it kill an unrelated process.
 from __future__ import annotations
 
 import contextlib
+import ctypes
 import os
 import select
 import shutil
@@ -17,6 +18,10 @@ import sys
 import weakref
 from collections.abc import Iterator
 from pathlib import Path
+
+# From <asm-generic/unistd.h>. The Python builds of conda-forge have no functions for these calls.
+_PIDFD_SEND_SIGNAL = 424
+_PIDFD_OPEN = 434
 
 
 class Guard:
@@ -81,9 +86,16 @@ def _close_pipes() -> None:
 os.register_at_fork(after_in_child=_close_pipes)
 
 
+def _system_call(*arguments: int) -> int:
+    result: int = ctypes.CDLL(None, use_errno=True).syscall(*map(ctypes.c_long, arguments))
+    if result < 0:
+        raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
+    return result
+
+
 def _kill(pidfd: int) -> None:
     with contextlib.suppress(ProcessLookupError):
-        signal.pidfd_send_signal(pidfd, signal.SIGKILL)
+        _system_call(_PIDFD_SEND_SIGNAL, pidfd, signal.SIGKILL, 0, 0)
     poller = select.poll()
     poller.register(pidfd, select.POLLIN)
     poller.poll(10_000)  # Wait for the exit, so that nothing writes to the directory afterwards.
@@ -106,7 +118,7 @@ def main() -> None:
         line = os.fsdecode(raw).rstrip("\n")
         if line.startswith("+"):
             with contextlib.suppress(ProcessLookupError):
-                processes[int(line[1:])] = os.pidfd_open(int(line[1:]))
+                processes[int(line[1:])] = _system_call(_PIDFD_OPEN, int(line[1:]), 0)
         elif line.startswith("-"):
             pidfd = processes.pop(int(line[1:]), None)
             if pidfd is not None:
@@ -119,7 +131,7 @@ def main() -> None:
     if directory is not None:
         for pid in _nodes_under(directory):
             with contextlib.suppress(ProcessLookupError):
-                processes.setdefault(pid, os.pidfd_open(pid))
+                processes.setdefault(pid, _system_call(_PIDFD_OPEN, pid, 0))
     for pidfd in processes.values():
         _kill(pidfd)
     for command in network_cleanups:
