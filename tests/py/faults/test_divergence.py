@@ -4,7 +4,9 @@ import json
 import shutil
 from pathlib import Path
 
-from kvcluster import LocalCluster
+import pytest
+
+from kvcluster import Corruption, LocalCluster
 from tests.py.support.clusters import StartCluster
 from tests.py.support.processes import kvcluster
 
@@ -64,3 +66,5 @@ def test_status_fails_if_no_majority_decides(start_cluster: StartCluster, tmp_pa
         return result.returncode == 1 and report["leader"] and names == ["checksums_differ"] * 2
 
     cluster.wait_for(is_reported, what="the warnings")
+    with pytest.raises(Corruption, match=r"checksums differ.*\n  key b'history': string b'\d+' on"):
+        cluster.assert_hashes_equal()

@@ -85,7 +85,18 @@ def test_follower_repairs_a_changed_byte(start_cluster: StartCluster, stopped: b
 
 
 def test_assert_hashes_equal_fails(diverged: LocalCluster) -> None:
-    with pytest.raises(Corruption, match="the state hashes differ at index"):
+    with pytest.raises(Corruption, match="the state hashes differ at index") as failure:
+        diverged.assert_hashes_equal()
+    _, difference = str(failure.value).splitlines()
+    assert difference.startswith("  key b'key': ")
+    assert f"string {VALUE!r} on nodes " in difference
+    assert f"string {CHANGED!r} on node " in difference
+
+
+def test_mismatch_names_a_node_that_refuses_reads(diverged: LocalCluster) -> None:
+    with diverged.client() as client:
+        client.execute_command("ACL", "SETUSER", "default", "-scan")
+    with pytest.raises(Corruption, match="the keys of node 1 cannot be read"):
         diverged.assert_hashes_equal()
 
 
