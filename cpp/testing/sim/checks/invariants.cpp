@@ -140,6 +140,7 @@ void Invariants::on_start(std::uint8_t id, const raft::Restored& restored, bool 
       std::max({node.max_synced, node.synced.last().index, node.appended.base().index});
   if (discarded) record_lost_log(node);
   for (NodeRecord& other : nodes_) other.peer_run_ids[id] = 0;  // peers have not seen this run yet
+  node.peer_run_ids = {};
   node.appended = recovered;
   node.synced = std::move(recovered);
   node.synced_state = restored.hard_state;
@@ -305,7 +306,10 @@ void Invariants::check_match_indexes(std::uint8_t id, const raft::Core& core) {
     const bool comparable = member != nullptr && member->incarnation == follower.incarnation &&
                             follower.synced_state.current_term <= core.term();
     const std::uint64_t known = nodes_[id].peer_run_ids[peer.id.value()];
-    const bool run_is_known = known != 0 && known == follower.run_id;
+    // A repair keeps the run ID, and a leader that replaces its link gets no new Hello. The leader
+    // has the follower's current Hello once the follower has connected too.
+    const bool run_is_known =
+        known != 0 && known == follower.run_id && follower.peer_run_ids[id] != 0;
     // The log is reset only after a snapshot is durable, so its base counts as synced.
     const Index synced = std::max({follower.synced.last().index, follower.appended.base().index,
                                    run_is_known ? Index{} : follower.max_synced});
