@@ -195,7 +195,8 @@ struct ContactReport {
   friend bool operator==(const ContactReport&, const ContactReport&) = default;
 };
 
-// Acknowledges a ContactReport. A voter also sends one with term 0 before its vote.
+// Acknowledges a ContactReport. A voter also sends one with term 0 before its vote. An empty one
+// only shows that its sender is running.
 struct ContactAck {
   Term term{};
   std::uint64_t sequence = 0;

@@ -6,9 +6,8 @@
 //   outage       A gap in the contact, or a pause of the event loop, of over `max_contact_gap`.
 //   absence      The part of an outage in which the cluster serves without this node (absence/).
 //   overdue      An outage has delayed the request.
-//   late         A write has waited as long for another reason (routing/abandoned_writes.hpp). It
-//   is
-//                *abandoned* if it is overdue or late, and its client has hung up.
+//   late         A write has waited as long for another reason (routing/abandoned_writes.hpp).
+//                It is *abandoned* if it is overdue or late, and its client has hung up.
 //   unavailable  The node is not a serving member, or has had no leader for `leader_wait`. It fails
 //                requests at once.
 //
@@ -70,7 +69,8 @@ class ServiceState {
 
   void set_has_leader(Instant now, bool has_leader);
   [[nodiscard]] bool has_leader() const { return leader_lost_at_ == Instant::max(); }
-  // Returns true if the node has had a leader without interruption since `time`.
+  void on_role_changed(Instant now) { leader_found_at_ = now; }
+  // Returns true if the node has had the same leader without interruption since `time`.
   [[nodiscard]] bool has_leader_since(Instant time) const {
     return has_leader() && leader_found_at_ <= time;
   }
@@ -100,7 +100,8 @@ class ServiceState {
   }
   // Excludes the time of a long request, which has just ended on this node.
   void on_resumed(Instant now, Duration stall);
-  // The leader has reported that it could not serve this node for longer than `max_contact_gap`.
+  // The leader has reported that it could not serve this node for longer than `max_contact_gap`, or
+  // the replica has just started.
   void on_reported_outage(Instant now);
   // The absence has exceeded the limit above which the node must act as if it had restarted.
   void on_long_absence(Instant now, Duration absence);

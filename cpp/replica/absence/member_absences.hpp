@@ -36,7 +36,7 @@ class MemberAbsences {
         proposer_(proposer) {}
 
   void on_elected();
-  // See OwnAbsence::on_heard().
+  // See Heard::kBusy.
   void on_heard(NodeId peer, bool is_busy);
   void on_resumed(Duration stall);
   void on_ack(NodeId from, const ContactAck& ack);

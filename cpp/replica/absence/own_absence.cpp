@@ -9,7 +9,7 @@
 
 namespace kvcluster::replica {
 
-void OwnAbsence::on_heard(NodeId peer, bool is_busy) {
+void OwnAbsence::on_heard(NodeId peer, Heard heard) {
   if (context_.is_leader() || peer != context_.core.leader() || context_.core.cannot_commit())
     return;
   const Instant recent = context_.now - context_.service.limits.max_contact_gap;
@@ -19,7 +19,9 @@ void OwnAbsence::on_heard(NodeId peer, bool is_busy) {
   const Index last_index = context_.core.last_index();
   const bool has_synced = context_.core.durable_index() >= std::min(must_sync_to_, last_index) &&
                           !context_.outbox.holds_messages_of(must_sync_batch_);
-  if (!is_busy && !has_synced) return;
+  const bool is_busy = heard == Heard::kBusy;
+  if (!is_busy && !(heard == Heard::kLeading && has_synced))
+    return context_.service.on_contact(std::min(context_.service.contact_until(), context_.now));
   must_sync_to_ = last_index;
   must_sync_batch_ = context_.outbox.last_held_batch();
   context_.service.on_contact(context_.contact_until(is_busy));

@@ -17,6 +17,13 @@
 
 namespace kvcluster::replica {
 
+// What a message shows about its sender.
+enum class Heard : std::uint8_t {
+  kRunning,  // a former leader sends such messages too
+  kLeading,  // only a leader sends this message, or it is an incomplete large frame
+  kBusy,     // the sender has announced a long request, and may be silent until its next message
+};
+
 class OwnAbsence {
  public:
   // Reports stop counting here, because the wire format limits durations.
@@ -25,8 +32,7 @@ class OwnAbsence {
   OwnAbsence(const Context& context, const Timekeeper& timekeeper, ForwardOutcomes& outcomes)
       : context_(context), timekeeper_(timekeeper), outcomes_(outcomes) {}
 
-  // `is_busy` means that the peer has announced a long request, and may send nothing during it.
-  void on_heard(NodeId peer, bool is_busy);
+  void on_heard(NodeId peer, Heard heard);
   void on_report(NodeId from, const ContactReport& report);
   void on_vote_request(NodeId candidate);
   // This node leads the current term, before which the cluster has served until `served_until`.

@@ -117,8 +117,7 @@ void Applier::report_write_stall() {
   if (context_.core.leader() == kNoNode || !is_stalled) return next_stall_report_.reset();
   if (next_stall_report_) {
     if (context_.now < *next_stall_report_) return;
-    context_.timeouts.restart(context_.now);
-    context_.broadcast(Busy{});
+    context_.announce_backlog();
   }
   next_stall_report_ = context_.now + options.election_wait / 2;
 }

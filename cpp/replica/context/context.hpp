@@ -79,6 +79,13 @@ struct Context {
   // Reports progress, and returns a time that includes the work done since `now`.
   [[nodiscard]] Instant read_clock() const { return state.report_progress().value_or(now); }
 
+  // Extends the timeouts of all nodes while writes are queued. The event loop keeps running, so a
+  // second message, which has no other effect, ends the silence that Busy would excuse.
+  void announce_backlog() const {
+    timeouts.restart(now);
+    broadcast(Busy{});
+    broadcast(ContactAck{});
+  }
   void broadcast(const PeerMessage& message) const {
     for (const raft::Member& member : core.configuration().members) {
       if (member.id != options.raft.self) outbox.send(member.id, message);

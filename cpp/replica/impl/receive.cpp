@@ -23,9 +23,11 @@ Status Replica::Impl::on_raft_message(NodeId from, raft::Message message) {
     lag.on_leader_commit(now, entries->commit_index, state.applied());
   }
   const bool is_vote_request = std::holds_alternative<raft::RequestVote>(message.body);
+  const bool is_leading = std::holds_alternative<raft::AppendEntries>(message.body) ||
+                          std::holds_alternative<raft::InstallSnapshot>(message.body);
   step(raft::Receive{std::move(message)});
   // A node that can send but not receive keeps asking for votes.
-  if (!is_vote_request) on_heard(from, /*is_busy=*/false);
+  if (!is_vote_request) on_heard(from, is_leading ? Heard::kLeading : Heard::kRunning);
   return {};
 }
 
@@ -63,8 +65,10 @@ Status Replica::receive(Instant now, NodeId from, PeerMessage message) {
   if (auto* raft_message = std::get_if<raft::Message>(&message)) {
     return self.on_raft_message(from, std::move(*raft_message));
   }
-  if (!std::holds_alternative<PresenceRequest>(message))
-    self.on_heard(from, std::holds_alternative<Busy>(message));
+  const Heard heard = std::holds_alternative<Busy>(message)            ? Heard::kBusy
+                      : std::holds_alternative<ContactReport>(message) ? Heard::kLeading
+                                                                       : Heard::kRunning;
+  if (!std::holds_alternative<PresenceRequest>(message)) self.on_heard(from, heard);
   if (auto* forward = std::get_if<Forward>(&message)) {
     self.on_forward(from, std::move(*forward), /*connection=*/0);
   } else if (const auto* write = std::get_if<ConnectionForward>(&message)) {

@@ -143,7 +143,7 @@ void Replica::peer_connected(Instant now, const Hello& hello) {
 
 void Replica::peer_alive(Instant now, NodeId peer) {
   impl_->at(now).step(raft::PeerAlive{peer});
-  impl_->on_heard(peer, /*is_busy=*/false);
+  impl_->on_heard(peer, Heard::kLeading);
   if (peer != impl_->core.leader()) return;
   ClockReport report = impl_->timekeeper.report(impl_->core.term());
   report.is_receiving = true;

@@ -54,7 +54,9 @@ struct Replica::Impl {
         core(options_in.raft, std::move(restored), seed, start, options_in.log_cache),
         state(machine),
         read_index(context, timekeeper, first_message_id(seed, start)),
-        sent(first_message_id(seed, start)) {}
+        sent(first_message_id(seed, start)) {
+    service.on_reported_outage(start);  // nothing has measured the time before the replica existed
+  }
 
   Impl& at(Instant time) {
     now = time;
@@ -75,14 +77,15 @@ struct Replica::Impl {
     service.set_has_leader(now, core.leader() != kNoNode && !own_absence.is_ongoing());
   }
 
-  void on_heard(NodeId peer, bool is_busy) {
-    absences.on_heard(peer, is_busy);
-    own_absence.on_heard(peer, is_busy);
+  void on_heard(NodeId peer, Heard heard) {
+    absences.on_heard(peer, heard == Heard::kBusy);
+    own_absence.on_heard(peer, heard);
   }
 
   void on_role_changed() {
     const bool is_leader = context.is_leader();
     KV_CHECK(!was_leader || !is_leader, "a leader must step down before it is elected again");
+    service.on_role_changed(now);
     router.on_role_changed();
     read_index.on_role_changed();
     if (was_leader) {

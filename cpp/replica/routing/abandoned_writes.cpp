@@ -15,18 +15,19 @@ bool arrived_just_after_outage(const ServiceState& service, const QueuedWrite& w
   return write.origin.arrived_at <= service.outage_ended_at() + service.limits.max_contact_gap;
 }
 
-bool is_late_while_unrouted(const Context& context, const QueuedWrite& write) {
-  return arrived_just_after_outage(context.service, write) &&
-         write.origin.arrived_at + context.service.limits.max_contact_gap <= context.now;
+// A long request does not explain the delay of a write that has also waited for an election.
+bool is_late_since_arrival(const Context& context, const QueuedWrite& write) {
+  const ServiceState& service = context.service;
+  const Instant arrived_at = write.origin.arrived_at;
+  return arrived_at + service.limits.max_contact_gap <= context.now &&
+         (arrived_just_after_outage(service, write) || !service.has_leader_since(arrived_at));
 }
 
 bool is_late_while_waiting(const Context& context, const QueuedWrite& write) {
-  // A long request does not explain the delay of a write that has also waited for an election.
   const auto has_passed = [&](Instant deadline) {
-    const bool extend = context.service.has_leader_since(write.origin.arrived_at);
-    return (extend ? context.timeouts.extended(deadline) : deadline) <= context.now;
+    return context.timeouts.extended(deadline) <= context.now;
   };
-  if (has_passed(write.leader_deadline)) return true;
+  if (is_late_since_arrival(context, write) || has_passed(write.leader_deadline)) return true;
   if (context.is_leader()) return false;
   const Instant started_at = write.leader_deadline - context.options.election_wait;
   return has_passed(started_at + context.service.limits.max_contact_gap) ||
@@ -58,9 +59,8 @@ void drop_abandoned_writes(const Context& context, UnroutedWrites& unrouted, Wai
   std::ignore = waiting.take_if([&](QueuedWrite& write) {
     return drop(write, write.is_late |= is_late_while_waiting(context, write));
   });
-  unrouted.erase_if([&](const QueuedWrite& write) {
-    return drop(write, is_late_while_unrouted(context, write));
-  });
+  unrouted.erase_if(
+      [&](const QueuedWrite& write) { return drop(write, is_late_since_arrival(context, write)); });
   if (!has_dropped) return;
   // The leader may still decline the writes that these connections have in flight.
   sent.mark_late([&](const QueuedWrite& write) {

@@ -1,10 +1,11 @@
 // Drops the queued writes of clients that have hung up, before these writes leave the node.
 //
 // It drops a write that is overdue or late (service_state.hpp). The node's own outages do not show
-// every delay: a former leader can still be in contact, and the input of a pause is read over
+// every delay: short interruptions can add up, and the input of a pause is read over
 // several iterations. A write is late, and stays so, in these cases:
 //
 //   - It has waited for a leader for as long as an outage or an election takes.
+//   - It has been on this node for as long as an outage takes, and the leader has changed.
 //   - It has arrived just after an outage, and could not leave the node at once.
 //   - A new leader has replaced its entry, or has taken over without it after
 //   Options::election_wait.

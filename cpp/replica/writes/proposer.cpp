@@ -195,8 +195,7 @@ Proposal Proposer::evaluate_batch() {
   if (dry_run_queue_.empty()) {
     served_.clear();
   } else {  // the queue is moving, so nothing in it should time out
-    context_.timeouts.restart(context_.now);
-    context_.broadcast(Busy{});
+    context_.announce_backlog();
   }
   return batch;
 }

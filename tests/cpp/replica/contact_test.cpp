@@ -81,9 +81,22 @@ TEST(Contact, LeaderThatCannotCommitGivesNoContact) {
   ASSERT_FALSE(cluster.has_outage());
   cluster.isolate(2);
   cluster.run_ms(50);
-  cluster.hear(ContactAck{});
+  cluster.hear(ContactReport{});
   cluster.run_ms(470);
   EXPECT_TRUE(cluster.has_outage());
+}
+
+// A leader that has stepped down still answers requests.
+TEST(Contact, OnlyTheMessagesOfALeaderGiveContact) {
+  for (const bool leads : {false, true}) {
+    UnreportedFollower cluster;
+    cluster.pause(2);
+    for (int i = 0; i < 12; ++i) {
+      cluster.advance_clock_ms(50);
+      cluster.hear(leads ? PeerMessage(ContactReport{}) : ForwardReply{});
+    }
+    EXPECT_EQ(cluster.has_outage(), !leads);
+  }
 }
 
 TEST(Contact, AnnouncementDuringASyncExtendsTheContact) {

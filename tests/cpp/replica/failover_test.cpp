@@ -365,7 +365,7 @@ TEST(Failover, WriteOutlastsAnElectionAfterAHangUp) {
   ReplicaCluster cluster;
   const auto leader = cluster.wait_for_leader();
   const auto follower = cluster.other_than(leader);
-  cluster.run_ms(100);
+  cluster.run_ms(1000);  // the start counts as the end of an outage
   cluster.client_waits[1] = ClientWait::kHungUp;
   cluster.isolate(leader);
   EXPECT_EQ(cluster.call(follower, {"SET", "k", "v"}).reply, kv::Reply::ok());

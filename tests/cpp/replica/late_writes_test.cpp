@@ -128,6 +128,66 @@ TEST_P(LateWrites, LongRequestDropsNoWrite) {
   EXPECT_EQ(value(), bulk("v"));
 }
 
+// The node may have been paused before it had a replica, such as while it formed its cluster.
+TEST_P(LateWrites, InputFromBeforeTheStartIsOverdue) {
+  cluster.crash(node);
+  const Instant sent_at = cluster.now();
+  cluster.run_ms(1000);
+  cluster.start(node);
+  EXPECT_TRUE(cluster.at(node).service().is_overdue(sent_at));
+  EXPECT_EQ(cluster.at(node).service().outage_ended_at(), cluster.now());
+}
+
+TEST(LateWritesOfALeader, WriteThatHasWaitedForADryRunIsNotSentToTheNextLeader) {
+  for (const std::int64_t wait_ms : {100, 600}) {
+    ReplicaCluster cluster;
+    cluster.make_leader(1);
+    cluster.run_ms(1000);
+    cluster.hold_apply(1);
+    cluster.submit(1, {"SET", "other", "v"});
+    cluster.iterate(1);
+    cluster.run_ms(10);
+    cluster.submit(1, {"EVAL", "return redis.call('INCR', KEYS[1])", "1", "k"}, /*connection=*/7);
+    cluster.iterate(1);
+    cluster.client_waits[7] = ClientWait::kHungUp;
+    cluster.run_ms(wait_ms);
+    cluster.make_leader(2);
+    cluster.release_apply(1);
+    cluster.run_ms(1000);
+    EXPECT_EQ(cluster.call(2, {"GET", "k"}).reply, wait_ms > 500 ? kv::Reply::nil() : bulk("1"));
+  }
+}
+
+// The link fails just after the follower has announced that it cannot apply entries.
+TEST(LateWritesOfAFollower, BacklogDoesNotHideAnOutage) {
+  ReplicaCluster cluster;
+  cluster.make_leader(1);
+  cluster.run_ms(1000);
+  bool has_announced = false;
+  cluster.should_drop = [&](const PeerMessage& message) {
+    has_announced |= std::holds_alternative<Busy>(message);
+    return false;
+  };
+  cluster.apply_must_wait = true;
+  for (int i = 0; i < 1000 && !has_announced; ++i) {
+    cluster.run_ms(0);
+    cluster.advance_clock_ms(1);
+    for (const std::uint64_t id : {1U, 2U, 3U}) cluster.iterate(id);
+  }
+  ASSERT_TRUE(has_announced);
+  cluster.deliver();
+  cluster.apply_must_wait = false;
+  cluster.delay_messages(2);
+  cluster.submit(2, {"SET", "k", "100"}, /*connection=*/7);
+  cluster.iterate(2);
+  cluster.run_ms(1000);
+  cluster.client_waits[7] = ClientWait::kHungUp;
+  EXPECT_EQ(cluster.call(3, {"SET", "k", "0"}).reply, kv::Reply::ok());
+  cluster.resume(2);
+  cluster.run_ms(1000);
+  EXPECT_EQ(cluster.call(3, {"GET", "k"}).reply, bulk("0"));
+}
+
 TEST(LateWritesOfAFollower, LeaderReturnsTheWritesThatWaitForADryRun) {
   for (const bool has_hung_up : {false, true}) {
     ReplicaCluster cluster;

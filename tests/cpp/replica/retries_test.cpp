@@ -407,8 +407,8 @@ TEST(Retries, WriteThatWasLostDuringALongRequestIsLate) {
   EXPECT_EQ(cluster.final_value(), kv::Reply::nil());
 }
 
-TEST(Retries, WriteIsLateOnANewLeaderAfterTheWaitForAnElection) {
-  for (const auto& [ms, runs] : {std::pair{520, true}, {700, false}}) {
+TEST(Retries, WriteIsLateOnANewLeaderAfterHalfASecond) {
+  for (const auto& [ms, runs] : {std::pair{450, true}, {520, false}}) {
     Appends cluster;
     const std::uint64_t write = cluster.forward("a");
     cluster.run_ms(ms);
