@@ -1,6 +1,6 @@
 kv_layer(node
   SOURCES
-    directory_state.cpp replica_runner.cpp log_writer.cpp stream_entry_log.cpp node.cpp phase.cpp quota.cpp
+    directory_state.cpp election_log.cpp replica_runner.cpp log_writer.cpp stream_entry_log.cpp node.cpp phase.cpp quota.cpp
     repair.cpp shutdown.cpp stall_reporter.cpp startup.cpp iteration.cpp job_progress.cpp
     change_ring.cpp
     checkpoint/backups.cpp checkpoint/checkpoint_policy.cpp checkpoint/checkpoint_worker.cpp

@@ -15,7 +15,6 @@ kv_layer(server
     http_server.cpp
     logging/unreachable_log.cpp
     logging/crash_reporter.cpp
-    logging/election_log.cpp
     logging/heartbeat_log.cpp
     logging/log_sink.cpp
     logging/node_log.cpp

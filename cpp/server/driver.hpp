@@ -19,10 +19,10 @@
 #include "net/flush_queue.hpp"
 #include "net/listener.hpp"
 #include "net/peer_tls.hpp"
+#include "node/election_log.hpp"
 #include "node/node.hpp"
 #include "server/certificates.hpp"
 #include "server/http_server.hpp"
-#include "server/logging/election_log.hpp"
 #include "server/logging/node_log.hpp"
 #include "server/membership.hpp"
 #include "server/workers.hpp"
@@ -112,7 +112,7 @@ class Driver final : public frontend::LocalNode, node::Machine, node::Observer {
   std::uint64_t page_faults_ = 0;          // at the last take_page_faults()
   std::uint64_t startup_page_faults_ = 0;  // on another thread; they reveal a cold checkpoint
   std::shared_ptr<NodeLog> log_;
-  ElectionLog election_log_;
+  node::ElectionLog election_log_;
 
   asio::io_context io_{1};
   asio::executor_work_guard<asio::io_context::executor_type> work_{io_.get_executor()};

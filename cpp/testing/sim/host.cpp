@@ -241,6 +241,9 @@ void Host::start() {
   if (world_.trace.with_timeline()) trace_event("node", "started");
   repairs_ = 0;
   exit_error_.reset();
+  node::EventLog& log = *this;
+  election_log_.emplace(log);
+  started_at_ = now();
   make_peers();
   make_node();
   // A checkpoint may have committed just before the crash, without being reported.

@@ -19,6 +19,7 @@
 #include <vector>
 
 #include "kv/machine/state_machine.hpp"
+#include "node/election_log.hpp"
 #include "node/node.hpp"
 #include "node/peers/peers.hpp"
 #include "replica/replica.hpp"
@@ -383,6 +384,8 @@ class Host final : public PeerHandler,
   std::optional<node::Peers> peers_;
   std::optional<HostFrontend> frontend_;
   std::optional<node::Node> node_;
+  std::optional<node::ElectionLog> election_log_;
+  Instant started_at_{};
   std::array<std::vector<replica::PeerMessage>, sim::Network::kMaxNodes> outbox_;
   std::size_t pending_replies_ = 0;  // of the clients that bypass the frontend
   Instant resumed_at_{};

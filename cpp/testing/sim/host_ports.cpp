@@ -274,6 +274,7 @@ void Host::on_iteration(const replica::Replica& replica) {
 }
 
 void Host::on_trace(const std::vector<raft::Trace>& trace, const raft::Core& core) {
+  if (world_.on_logged) election_log_->write(trace, core.configuration(), now() - started_at_);
   for (const raft::Trace& step : trace) {
     count_path(step, world_.coverage);
     if (step.kind == raft::Trace::Kind::kBecameLeader) {

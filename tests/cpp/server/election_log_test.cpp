@@ -1,4 +1,4 @@
-#include "server/logging/election_log.hpp"
+#include "node/election_log.hpp"
 
 #include <gtest/gtest.h>
 
@@ -23,7 +23,7 @@ std::vector<int> logged_steps(const std::vector<raft::Trace>& steps) {
   options.log_format = settings::LogFormat::kJson;
   {
     const std::shared_ptr<NodeLog> file = NodeLog::open(options).value();
-    ElectionLog log(*file);
+    node::ElectionLog log(*file);
     for (std::size_t i = 0; i < steps.size(); ++i) {
       raft::Trace step = steps[i];
       step.value = i;

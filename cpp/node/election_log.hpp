@@ -6,16 +6,16 @@
 #include <vector>
 
 #include "base/time.hpp"
+#include "node/event_log.hpp"
 #include "raft/configuration.hpp"
 #include "raft/effects.hpp"
-#include "server/logging/node_log.hpp"
 
-namespace kvcluster::server {
+namespace kvcluster::node {
 
 class ElectionLog {
  public:
   // `log` must outlive this object.
-  explicit ElectionLog(NodeLog& log) : log_(log) {}
+  explicit ElectionLog(EventLog& log) : log_(log) {}
 
   // The node's `uptime` caps the reported time without a leader, which is unknown before startup.
   void write(const std::vector<raft::Trace>& trace, const raft::Configuration& configuration,
@@ -26,7 +26,7 @@ class ElectionLog {
   // rejected several times per second. This is logged again only after another event or a delay.
   [[nodiscard]] bool should_suppress(const raft::Trace& step, Duration uptime);
 
-  NodeLog& log_;
+  EventLog& log_;
   Term last_campaign_term_;  // 0 unless the last logged event was a pre-vote campaign
   // The term and time of the last logged vote rejection for each candidate.
   std::map<NodeId, std::pair<Term, Duration>> refused_;
@@ -34,4 +34,4 @@ class ElectionLog {
   Duration last_logged_at_{};
 };
 
-}  // namespace kvcluster::server
+}  // namespace kvcluster::node

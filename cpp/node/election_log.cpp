@@ -1,4 +1,4 @@
-#include "server/logging/election_log.hpp"
+#include "node/election_log.hpp"
 
 #include <fmt/format.h>
 
@@ -7,7 +7,7 @@
 #include <string_view>
 #include <utility>
 
-namespace kvcluster::server {
+namespace kvcluster::node {
 
 namespace {
 
@@ -147,4 +147,4 @@ bool ElectionLog::should_suppress(const raft::Trace& step, Duration uptime) {
   return false;
 }
 
-}  // namespace kvcluster::server
+}  // namespace kvcluster::node
