@@ -68,6 +68,7 @@ nav:
       - Metrics: reference/metrics.md
       - Programs: reference/programs.md
       - Shell: reference/shell.md
+      - Faults for tests: reference/faults.md
       - Glossary: reference/glossary.md
       - Python API: reference/python.md
       - Python recipes API: reference/recipes.md

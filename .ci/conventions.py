@@ -10,13 +10,13 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[1]
 MAX_LINES = 500
+NO_SLEEP = "wait for a condition instead of sleeping"
+IN_VIRTUAL_TIME = ROOT / "tests/py/simulated"  # A sleep is exact there, and takes no real time.
 FORBIDDEN_IN_TESTS = {
     "do not skip or disable tests": re.compile(
         r"GTEST_SKIP|DISABLED_|pytest\.(?:mark\.)?(?:skip|xfail)"
     ),
-    "wait for a condition instead of sleeping": re.compile(
-        r"\b(?:u|nano)?sleep\(|\bsleep_(?:for|until)\(|import .*\bsleep\b"
-    ),
+    NO_SLEEP: re.compile(r"\b(?:u|nano)?sleep\(|\bsleep_(?:for|until)\(|import .*\bsleep\b"),
     "poll with kvcluster.testing.wait_until": re.compile(
         r"\b(?:while|and|assert) (?:time\.)?monotonic\(\) < deadline|\S +for _ in poll\("
     ),
@@ -52,7 +52,7 @@ def violations() -> Iterator[str]:
     for file in find_files("tests", ".cpp", ".hpp", ".py"):
         for number, line in enumerate(file.read_text().splitlines(), start=1):
             for rule, pattern in FORBIDDEN_IN_TESTS.items():
-                if pattern.search(line):
+                if pattern.search(line) and (rule, file.parent) != (NO_SLEEP, IN_VIRTUAL_TIME):
                     yield f"{file}:{number}: {rule}: {line.strip()}"
     for file in find_files("tests/cpp", ".cpp"):
         layer = ROOT.joinpath(*file.relative_to(ROOT).parts[:3])

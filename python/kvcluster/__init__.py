@@ -5,7 +5,7 @@
 ...     client.set("greeting", "hello")
 True
 
-`Node` and `kvcluster.native` need the native module. The clients and `LocalCluster` do not.
+`Node`, `SimulatedCluster` and `kvcluster.native` need the native module. The clients do not.
 """
 
 from typing import TYPE_CHECKING
@@ -42,6 +42,7 @@ if TYPE_CHECKING:
     from kvcluster.native.node import Node
     from kvcluster.process.timeline import Event
     from kvcluster.testing.local_cluster import LocalCluster
+    from kvcluster.testing.simulated.cluster import SimulatedCluster
 else:
     __getattr__, __dir__ = lazy_exports(
         __name__,
@@ -72,6 +73,7 @@ else:
                 "Versioned",
             ],
             "kvcluster.testing.local_cluster": ["LocalCluster"],
+            "kvcluster.testing.simulated.cluster": ["SimulatedCluster"],
             "kvcluster.process.timeline": ["Event"],
             "kvcluster.client.watch": ["Watch"],
         },
@@ -97,6 +99,7 @@ __all__ = [
     "NotLeader",
     "Pipeline",
     "ReplyLost",
+    "SimulatedCluster",
     "StateHash",
     "StorageError",
     "Timeout",

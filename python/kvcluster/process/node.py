@@ -37,13 +37,18 @@ class NodeSpec:
 
     @property
     def command(self) -> list[str]:
-        command = [*self.prefix, str(self.program)]
-        for name, value in self.flags.items():
-            if isinstance(value, bool):  # A Boolean flag accepts a value only in this form.
-                command.append(f"--{name}={str(value).lower()}")
-            else:
-                command += [f"--{name}", str(value)]
-        return command
+        return [*self.prefix, str(self.program), *flag_arguments(self.flags)]
+
+
+def flag_arguments(flags: Mapping[str, str | int]) -> list[str]:
+    """Returns the arguments of `kvstore` for flags without leading dashes."""
+    arguments = []
+    for name, value in flags.items():
+        if isinstance(value, bool):  # A Boolean flag accepts a value only in this form.
+            arguments.append(f"--{name}={str(value).lower()}")
+        else:
+            arguments += [f"--{name}", str(value)]
+    return arguments
 
 
 def plan_node(

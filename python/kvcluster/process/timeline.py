@@ -88,14 +88,15 @@ def timeline_text(events: Sequence[Event], started_at: float) -> str:
     )
 
 
+def is_notable(event: Event) -> bool:
+    """Returns whether a node's event is part of an election, a warning or an error."""
+    return event.name in _ELECTION_EVENTS or event.fields.get("level") in _PROBLEM_LEVELS
+
+
 def summary_text(events: Sequence[Event]) -> str:
     """Like `timeline_text`, but formats only the last faults, elections, warnings and errors."""
     faults = [event for event in events if event.node == 0]
-    logged = [
-        event
-        for event in events
-        if event.name in _ELECTION_EVENTS or event.fields.get("level") in _PROBLEM_LEVELS
-    ]
+    logged = list(filter(is_notable, events))
     shown = sorted(faults[-_SUMMARY_EVENTS:] + logged[-_SUMMARY_EVENTS:])
     omitted = len(faults) + len(logged) - len(shown)
     heading = f"({omitted} earlier events are omitted)\n" if omitted else ""

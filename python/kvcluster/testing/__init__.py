@@ -1,4 +1,4 @@
-"""Local clusters, fault injection and history checking for tests.
+"""Local and simulated clusters, fault injection and history checking for tests.
 
 >>> from kvcluster.testing import History, LocalCluster, RecordedClient, assert_linearizable
 >>> history = History()
@@ -24,10 +24,14 @@ if TYPE_CHECKING:
     from kvcluster.testing.chaos import ChaosOptions, run_chaos
     from kvcluster.testing.cluster_commands import Trial
     from kvcluster.testing.command_faults import CommandFault, CommandTarget, FaultNotFired
+    from kvcluster.testing.key_contents import ContentHash
     from kvcluster.testing.link_faults import LinkQuality
     from kvcluster.testing.local_cluster import LocalCluster
     from kvcluster.testing.recorded_client import RecordedClient
     from kvcluster.testing.samples import Sampler
+    from kvcluster.testing.simulated.cluster import SimulatedCluster
+    from kvcluster.testing.simulated.errors import SimulationError, TaskKilled
+    from kvcluster.testing.simulated.task import Task
     from kvcluster.testing.waiting import wait_until
 else:
     __getattr__, __dir__ = lazy_exports(
@@ -39,10 +43,14 @@ else:
             "kvcluster.testing.chaos": ["ChaosOptions", "run_chaos"],
             "kvcluster.testing.cluster_commands": ["Trial"],
             "kvcluster.testing.command_faults": ["CommandFault", "CommandTarget", "FaultNotFired"],
+            "kvcluster.testing.key_contents": ["ContentHash"],
             "kvcluster.testing.link_faults": ["LinkQuality"],
             "kvcluster.testing.local_cluster": ["LocalCluster"],
             "kvcluster.testing.recorded_client": ["RecordedClient"],
             "kvcluster.testing.samples": ["Sampler"],
+            "kvcluster.testing.simulated.cluster": ["SimulatedCluster"],
+            "kvcluster.testing.simulated.errors": ["SimulationError", "TaskKilled"],
+            "kvcluster.testing.simulated.task": ["Task"],
             "kvcluster.testing.waiting": ["wait_until"],
             "kvcluster.process.timeline": ["Event"],
         },
@@ -53,6 +61,7 @@ __all__ = [
     "ChaosOptions",
     "CommandFault",
     "CommandTarget",
+    "ContentHash",
     "Event",
     "FaultNotFired",
     "History",
@@ -61,6 +70,10 @@ __all__ = [
     "NotLinearizable",
     "RecordedClient",
     "Sampler",
+    "SimulatedCluster",
+    "SimulationError",
+    "Task",
+    "TaskKilled",
     "Trial",
     "assert_linearizable",
     "run_chaos",

@@ -134,6 +134,11 @@ class ClusterCommands(ClusterUrl):
     @abstractmethod
     def recover(self) -> None: ...
 
+    def _end_test(self) -> None:
+        """Raises or warns if the test must not pass."""
+        self.assert_no_node_failed()
+        self.check_faults()
+
     def _unfired_faults(self) -> list[str]:
         return self._command_faults.unfired
 

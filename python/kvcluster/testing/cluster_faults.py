@@ -107,7 +107,7 @@ class ClusterFaults(ClusterProcesses):
         """Clears the faults of all links."""
         self._peer_links().heal()
         self._cut_links = frozenset()
-        self._record(0, "healed", "network healed")
+        self._record(0, "healed_links", "network healed")
 
     def heal(self) -> None:
         """Clears all active and pending faults. Does not restart or resume nodes."""

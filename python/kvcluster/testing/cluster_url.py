@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 from abc import abstractmethod
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
+from pathlib import Path
+from urllib.parse import quote
 
 from kvcluster.client.directory import Address
 from kvcluster.testing.cluster_hashes import ClusterHashes
@@ -48,6 +50,14 @@ class ClusterUrl(ClusterHashes):
         self._require_faults()
         self._client_proxy().silence(new=new)
         self._record(0, "silenced_connections", "client connections silenced")
+
+    def _use_password(self, flags: Mapping[str, str | int]) -> None:
+        if password_file := flags.get("requirepass-file"):
+            text = Path(str(password_file)).read_text("utf-8-sig", "replace")  # The node checks it.
+            self.client_options["password"] = text.partition("\n")[0]
+
+    def _url_login(self) -> str:
+        return "" if self.password is None else f"default:{quote(self.password, safe='')}@"
 
     @abstractmethod
     def _client_proxy(self) -> UrlProxy: ...

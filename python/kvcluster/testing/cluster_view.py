@@ -33,7 +33,7 @@ _ATTEMPT_SECONDS = 5.0
 _ENDED_BY = {
     **dict.fromkeys(["killed", "terminated"], ("restarted",)),
     "paused": ("resumed", "killed", "terminated"),
-    **dict.fromkeys(["partitioned", "cut", "ring", "degraded"], ("healed",)),
+    **dict.fromkeys(["partitioned", "cut", "ring", "degraded"], ("healed", "healed_links")),
     **dict.fromkeys(["delayed_connections", "silenced_connections"], ("healed",)),
     **dict.fromkeys(["slow_disk", "hung_disk", "short_writes"], ("healed", "healed_disk")),
     "full_disk": ("healed", "healed_disk", "freed_disk"),

@@ -92,6 +92,7 @@ class CommandFault(threading.Event):
         self.outcome = outcome
         self.error: BaseException | None = None
         self.calls_function = calls_function
+        self.is_optional = False  # A random fault need not fire.
         self.finished = threading.Event()
         self._delay = delay
         self._released = threading.Event()
@@ -273,7 +274,7 @@ class CommandFaults:
     def unfired(self) -> list[str]:
         """Describes the pending faults."""
         with self._lock:
-            return [str(fault) for fault in self._pending]
+            return [str(fault) for fault in self._pending if not fault.is_optional]
 
     @property
     def hint(self) -> str:

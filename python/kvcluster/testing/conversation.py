@@ -32,15 +32,20 @@ class Conversation:
 
     Args:
         on_command: Receives each command before the faults see it.
+        on_reply: Receives each reply in the same way.
     """
 
     def __init__(
-        self, faults: CommandFaults, on_command: Callable[[Command], None] = lambda command: None
+        self,
+        faults: CommandFaults,
+        on_command: Callable[[Command], None] = lambda command: None,
+        on_reply: Callable[[Command, bytes], None] = lambda command, reply: None,
     ) -> None:
         self.requests = RequestReader()
         self.replies = ReplyReader()
         self._faults = faults
         self._on_command = on_command
+        self._on_reply = on_reply
         self._client: str | None = None
         self._unanswered: deque[Command] = deque()
         self._transaction: list[Command] = []
@@ -135,6 +140,7 @@ class Conversation:
         if reply.startswith(b">") or not self._unanswered:
             return []
         command = self._unanswered.popleft()
+        self._on_reply(command, reply)
         if reply.startswith(b"-"):
             if command.name == "EXEC":
                 self._transaction = []

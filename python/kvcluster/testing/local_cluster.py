@@ -85,9 +85,7 @@ class LocalCluster(LocalNodes):
         if nodes < 1:
             raise ValueError("a cluster needs at least one node")
         super().__init__(range(1, nodes + 1))
-        if password_file := (options or {}).get("requirepass-file"):
-            text = Path(str(password_file)).read_text("utf-8-sig", "replace")  # The node checks it.
-            self.client_options["password"] = text.partition("\n")[0]
+        self._use_password(options or {})
         self._program = Path(bin_dir) / "kvstore" if bin_dir is not None else find_binary("kvstore")
         self._flags: dict[str, str | int] = {
             "follower-mode": follower_mode,
@@ -164,8 +162,7 @@ class LocalCluster(LocalNodes):
             for process in self._processes.values():
                 process.kill()
             if error is None:
-                self.assert_no_node_failed()
-                self.check_faults()
+                self._end_test()
             elif not isinstance(error, KeyboardInterrupt):
                 self.attach_timeline(error)
         except NodeFailed as failure:

@@ -42,8 +42,7 @@ class LocalUrl(ClusterMembers):
         A new connection goes to the leader, or to any node if there is no majority. It closes when
         its node exits, is paused or is partitioned from the majority.
         """
-        login = "" if self.password is None else f"default:{quote(self.password, safe='')}@"
-        location = f"{login}127.0.0.1:{self._client_proxy().port}"
+        location = f"{self._url_login()}127.0.0.1:{self._client_proxy().port}"
         if self._tls_files is None:
             return f"redis://{location}"
         return f"rediss://{location}?ssl_ca_certs={quote(self.client_options['ssl_ca_certs'])}"

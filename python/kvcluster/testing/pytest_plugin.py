@@ -1,19 +1,16 @@
-"""pytest fixtures for testing applications against a real cluster.
+"""pytest fixtures for testing applications against a real or a simulated cluster.
 
 pytest loads this plugin automatically, so it defers its imports until a fixture is used.
 
-    def test_a_write_survives_failover(kv_cluster, kv_history):
-        with kv_cluster.client() as plain:
-            client = RecordedClient(kv_history, plain, process=1)
-            client.set("job", "1")
-            kv_cluster.kill(kv_cluster.wait_for_leader())
-            assert client.get("job") == b"1"
+    def test_a_write_survives_failover(kv_sim):  # or kv_cluster
+        client = kv_sim.client()
+        client.set("job", "1")
+        kv_sim.kill(kv_sim.wait_for_leader())
+        assert client.get("job") == b"1"
 
-`kv_cluster.url` is one address for any Redis client, and survives the loss of any node.
-
-The marker `kv_nodes(5)` sets the cluster size, and `kv_options(...)` passes arguments to
-`LocalCluster`. A failed test saves its logs, timeline, history and seed, and reports where.
-It also shows the faults and elections of each open cluster. A node that crashes fails the test.
+The marker `kv_nodes(5)` sets the cluster size, `kv_options(...)` passes arguments to the cluster,
+and `kv_seeds(200)` repeats a test of `kv_sim`. A failed test saves its logs, timeline, history and
+seed, and reports where. A node that crashes fails the test.
 """
 
 from __future__ import annotations
@@ -22,7 +19,7 @@ import random
 import re
 import sys
 from collections.abc import Callable, Generator, Iterator
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -31,10 +28,13 @@ import pytest
 if TYPE_CHECKING:
     from kvcluster.native.history import History
     from kvcluster.testing.local_cluster import LocalCluster
+    from kvcluster.testing.simulated.cluster import SimulatedCluster
+    from kvcluster.testing.simulated.seed_search import Search
 
     ClusterFactory = Callable[..., LocalCluster]
 
 _SECTION = "kvcluster"
+_SEARCH: pytest.StashKey[Search] = pytest.StashKey()
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -50,14 +50,28 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         "--kv-keep", action="store_true", help="keep the artifacts of passing tests, too"
     )
     group.addoption(
-        "--kv-seed", type=int, metavar="N", help="seed for link faults (default: random)"
+        "--kv-seed",
+        type=int,
+        metavar="N",
+        help="the only seed of kv_sim (default: 1), and the seed for the link faults of kv_cluster "
+        "(default: random)",
+    )
+    group.addoption(
+        "--kv-seeds", type=int, metavar="N", help="number of seeds for the tests marked kv_seeds"
+    )
+    group.addoption(
+        "--kv-faults",
+        type=lambda names: names.split(","),
+        metavar="NAMES",
+        help="with --kv-seed, the random faults to keep, as a failure names them",
     )
 
 
 def pytest_configure(config: pytest.Config) -> None:
     for marker in (
-        "kv_nodes(count): number of nodes in `kv_cluster`",
-        "kv_options(**arguments): arguments of LocalCluster for this test's clusters",
+        "kv_nodes(count): number of nodes in `kv_cluster` or `kv_sim`",
+        "kv_options(**arguments): arguments for this test's clusters",
+        "kv_seeds(count): run a test of `kv_sim` with the seeds from 1 to `count`",
     ):
         config.addinivalue_line("markers", marker)
 
@@ -74,8 +88,9 @@ class _Resources:
         self.seed: int = random.randrange(2**31) if requested_seed is None else requested_seed
         self.history: History | None = None
         self.artifacts: Path | None = None
-        self._clusters: list[LocalCluster] = []
+        self._clusters: list[LocalCluster | SimulatedCluster] = []
         self._stack = ExitStack()
+        self._saves_artifacts = True
 
     def start(self, **arguments: Any) -> LocalCluster:
         """Starts a cluster that closes after the test."""
@@ -87,8 +102,24 @@ class _Resources:
         self._stack.callback(cluster.close)
         return cluster.start(on_failure=self.save_artifacts)
 
-    def save_artifacts(self) -> Path:
+    def simulate(self, search: Search, **arguments: Any) -> SimulatedCluster:
+        """Starts the simulated cluster of the search's current run."""
+        from kvcluster.testing.simulated.cluster import SimulatedCluster
+
+        run = search.run
+        arguments = {**self._arguments, **arguments, "seed": run.seed, "only_faults": run.only}
+        cluster = run.cluster = SimulatedCluster(**arguments)
+        cluster._needs_random_fault = run.is_reported and not search.fault_counts
+        self.seed, self._saves_artifacts = run.seed, run.is_reported
+        self._clusters.append(cluster)
+        # The end of the test's call has checked the cluster, or has reported a failure.
+        self._stack.callback(cluster._release)
+        return cluster.start()
+
+    def save_artifacts(self) -> Path | None:
         """Saves the artifacts and returns their directory. Call it before `close`."""
+        if not self._saves_artifacts:
+            return None
         if self.artifacts is None:
             self.artifacts = self._folder()
         for number, cluster in enumerate(self._clusters, start=1):
@@ -161,10 +192,29 @@ def kv_cluster_factory(_kv_resources: _Resources) -> ClusterFactory:
 @pytest.fixture
 def kv_cluster(_kv_resources: _Resources, request: pytest.FixtureRequest) -> LocalCluster:
     """A running cluster for this test. It has three nodes unless `kv_nodes` is set."""
-    marker = request.node.get_closest_marker("kv_nodes")
-    return (
-        _kv_resources.start(nodes=marker.args[0]) if marker is not None else _kv_resources.start()
-    )
+    return _kv_resources.start(**_size(request.node))
+
+
+@pytest.fixture
+def kv_sim(_kv_resources: _Resources, request: pytest.FixtureRequest) -> SimulatedCluster:
+    """A `SimulatedCluster` for this test. The marker `kv_seeds` repeats the test."""
+    return _kv_resources.simulate(_search(request.node), **_size(request.node))
+
+
+def _size(item: pytest.Item) -> dict[str, int]:
+    marker = item.get_closest_marker("kv_nodes")
+    return {} if marker is None else {"nodes": marker.args[0]}
+
+
+def _search(item: pytest.Item) -> Search:
+    from kvcluster.testing.simulated.seed_search import Run, Search
+
+    if _SEARCH not in item.stash:
+        options = [item.config.getoption("--kv-seed")]
+        options += [each.kwargs.get("seed") for each in item.iter_markers("kv_options")]
+        seed = next((each for each in options if each is not None), 1)
+        item.stash[_SEARCH] = Search(item, Run(seed, item.config.getoption("--kv-faults")))
+    return item.stash[_SEARCH]
 
 
 @pytest.fixture
@@ -176,29 +226,62 @@ def kv_history(_kv_resources: _Resources) -> History:
     return _kv_resources.history
 
 
-def _open_clusters() -> list[LocalCluster]:
-    # Without this module, no cluster is open, and importing it would take time.
-    module = sys.modules.get("kvcluster.testing.local_cluster")
-    return list(module.open_clusters) if module else []
+def _open_clusters() -> list[LocalCluster | SimulatedCluster]:
+    # Without these modules, no cluster is open, and importing them would take time.
+    local = sys.modules.get("kvcluster.testing.local_cluster")
+    simulated = sys.modules.get("kvcluster.testing.simulated.cluster")
+    current = simulated and simulated.SimulatedCluster.current
+    return [*(local.open_clusters if local else ()), *([current] if current else ())]
+
+
+def _seed_count(item: pytest.Item) -> int | None:
+    """Returns None unless the test is marked. Raises ValueError if the marker is wrong."""
+    if (marker := item.get_closest_marker("kv_seeds")) is None:
+        return None
+    match [*marker.args, *marker.kwargs.values()]:
+        case [int(count)] if count > 0 and "kv_sim" in getattr(item, "fixturenames", ()):
+            return max(1, item.config.getoption("--kv-seeds") or count)
+    raise ValueError("use kv_seeds with the fixture kv_sim and a positive count, as kv_seeds(200)")
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_runtest_protocol(item: pytest.Item) -> None:
+    count = None
+    with suppress(ValueError):  # The setup reports it.
+        count = _seed_count(item)
+    if count and item.config.getoption("--kv-seed") is None:
+        _search(item).try_seeds(count)
+
+
+def pytest_runtest_setup(item: pytest.Item) -> None:
+    _seed_count(item)
+    for cluster in _open_clusters():
+        cluster._begin_test()
 
 
 @pytest.hookimpl(wrapper=True)
-def pytest_runtest_call() -> Generator[None, None, None]:
-    """Fails the test during which a node has failed, also if the cluster outlives the test."""
+def pytest_runtest_call(item: pytest.Item) -> Generator[None, None, None]:
+    """Checks the open clusters, also those that outlive the test."""
     __tracebackhide__ = True
     yield
     for cluster in _open_clusters():
-        cluster.assert_no_node_failed()
+        cluster._end_test()
+    if (search := item.stash.get(_SEARCH, None)) and (summary := search.conclude()):
+        item.user_properties.append((_SECTION, summary))
 
 
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_makereport(
     item: pytest.Item, call: pytest.CallInfo[None]
 ) -> Generator[None, pytest.TestReport, pytest.TestReport]:
-    if call.excinfo and not call.excinfo.errisinstance(pytest.skip.Exception):
+    has_failed = call.excinfo and not call.excinfo.errisinstance(pytest.skip.Exception)
+    if call.excinfo and has_failed:
         for cluster in _open_clusters():
             cluster.attach_timeline(call.excinfo.value)
     report = yield
+    lines = []
+    if (search := item.stash.get(_SEARCH, None)) is not None:
+        lines += search.on_report(report, has_failed=bool(has_failed))
     if report.failed:  # This report shows the failed nodes, so they must not fail later tests.
         for cluster in _open_clusters():
             cluster.dismiss_failures()
@@ -207,6 +290,21 @@ def pytest_runtest_makereport(
         # Teardown has already saved the artifacts and removed the clusters' files.
         folder = resources.artifacts if report.when == "teardown" else resources.save_artifacts()
         if folder is not None:
-            message = f"logs, timeline, history and seed ({resources.seed}) are in {folder}"
-            report.sections.append((_SECTION, message))
+            lines.append(f"logs, timeline, history and seed ({resources.seed}) are in {folder}")
+    if lines:
+        report.sections.append((_SECTION, "\n".join(lines)))
     return report
+
+
+def pytest_assertrepr_compare(op: str, left: object, right: object) -> list[str] | None:
+    module = sys.modules.get("kvcluster.testing.key_contents")
+    if module and op == "==" and {type(left), type(right)} == {module.ContentHash}:
+        return ["the contents differ:", *module.ContentHash.differences(left, right)]
+    return None
+
+
+def pytest_terminal_summary(terminalreporter: Any) -> None:
+    for report in terminalreporter.getreports("passed"):
+        for name, summary in report.user_properties:
+            if name == _SECTION:
+                terminalreporter.line(f"{report.nodeid}: {summary}")

@@ -1,5 +1,6 @@
 """Runs the examples in docs/guides. test_guide_libraries.py runs the Django settings."""
 
+import inspect
 import re
 import sys
 from contextlib import ExitStack
@@ -10,6 +11,9 @@ import pytest
 from kvcluster import Client, LocalCluster
 from kvcluster.cli.background import BackgroundCluster
 from kvcluster.process.ports import ReservedPort
+from kvcluster.testing import CommandTarget, Task
+from kvcluster.testing.cluster_faults import ClusterFaults
+from kvcluster.testing.cluster_hashes import ClusterHashes
 from tests.harness.guide import Guide
 from tests.py.support.clusters import PatientCluster
 from tests.py.support.docs_sandbox import Sandbox, code_blocks
@@ -93,14 +97,24 @@ def test_a_database_moves_to_another_cluster(sandbox: Sandbox) -> None:
             assert target.mget("session", "job") == [None, b"moves"]
 
 
-def test_fault_testing_examples_pass(sandbox: Sandbox) -> None:
+def test_fault_testing_examples_pass_except_for_the_bug(sandbox: Sandbox) -> None:
     for body in blocks("fault-testing.md", "python"):
         (sandbox.folder / body.split()[1]).write_text(body)
     output = sandbox.run(
-        f'"{sys.executable}" -m pytest --disable-plugin-autoload '
+        f'! "{sys.executable}" -m pytest --disable-plugin-autoload '
         "-p kvcluster.testing.pytest_plugin test_*.py"
     )
-    assert "7 passed" in output
+    assert "1 failed, 3 passed in" in output
+    assert "pytest test_stock.py::test_each_buyer_takes_one_item --kv-seed=" in output
+
+
+def test_every_fault_is_documented(repository: Path) -> None:
+    page = (repository / "docs/reference/faults.md").read_text()
+    classes = ClusterFaults, CommandTarget, Task
+    names = {name for each in classes for name, _ in inspect.getmembers(each, inspect.isfunction)}
+    own = {name for name in names - set(dir(ClusterHashes)) if not name.startswith("_")}
+    no_faults = {"check_faults", "disk_counters", "fail_each_command", "result"}
+    assert {name for name in own if f"`{name}(" not in page} == no_faults
 
 
 def test_proxy_uses_the_documented_ports(sandbox: Sandbox) -> None:

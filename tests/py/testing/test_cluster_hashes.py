@@ -1,21 +1,9 @@
 """The hashes that both kinds of cluster offer."""
 
-from collections.abc import Iterator
-
-import pytest
-
-from kvcluster import LocalCluster
 from kvcluster.testing.key_contents import ContentHash
-from tests.py.support.clusters import PatientCluster
 
 
-@pytest.fixture
-def any_cluster() -> Iterator[LocalCluster]:
-    with PatientCluster() as cluster:
-        yield cluster
-
-
-def hash_after(cluster: LocalCluster, *commands: str) -> ContentHash:
+def hash_after(cluster, *commands: str) -> ContentHash:
     """Returns the content hash of the data that these commands write to an empty cluster."""
     with cluster.node_client(cluster.wait_for_leader()) as client:
         for command in ("FLUSHALL", *commands):
@@ -23,7 +11,7 @@ def hash_after(cluster: LocalCluster, *commands: str) -> ContentHash:
     return cluster.content_hash()
 
 
-def test_common_hash_equals_the_hash_of_a_node(any_cluster: LocalCluster) -> None:
+def test_common_hash_equals_the_hash_of_a_node(any_cluster) -> None:
     hash_after(any_cluster, "SET k v")
     common, own = any_cluster.assert_hashes_equal(), any_cluster.full_hash(1)
     assert common == own
@@ -33,13 +21,13 @@ def test_common_hash_equals_the_hash_of_a_node(any_cluster: LocalCluster) -> Non
     assert any_cluster.assert_hashes_equal() != own
 
 
-def test_content_hash_is_the_same_on_every_cluster(any_cluster: LocalCluster) -> None:
+def test_content_hash_is_the_same_on_every_cluster(any_cluster) -> None:
     content = hash_after(any_cluster, "SET k v", "SADD s a b c", "HSET h a 1 b 2", "MOVE h 3")
     assert content.keys == 3
     assert content.digest == "09745aca3576ad6f04d3d1ae0b2af4760845c6f9052a2991965f16adbf29273f"
 
 
-def test_content_hash_ignores_how_the_data_was_written(any_cluster: LocalCluster) -> None:
+def test_content_hash_ignores_how_the_data_was_written(any_cluster) -> None:
     members = [f"m{number}" for number in range(300)]
     first = hash_after(
         any_cluster,
@@ -55,7 +43,7 @@ def test_content_hash_ignores_how_the_data_was_written(any_cluster: LocalCluster
     assert len({first, second}) == 1
 
 
-def test_content_hash_depends_on_names_types_and_values(any_cluster: LocalCluster) -> None:
+def test_content_hash_depends_on_names_types_and_values(any_cluster) -> None:
     scripts = [
         *("PING", "SET k a", "SET l a", "SET k b", "SET k a; MOVE k 1", "SADD k a", "RPUSH k a"),
         *("RPUSH k a b", "RPUSH k b a", "RPUSH k ab", "HSET k a b", "HSET k b a", "ZADD k 1 a"),
@@ -66,13 +54,13 @@ def test_content_hash_depends_on_names_types_and_values(any_cluster: LocalCluste
     assert len(hashes) == len(scripts)
 
 
-def test_content_hash_survives_the_loss_of_the_leader(any_cluster: LocalCluster) -> None:
+def test_content_hash_survives_the_loss_of_the_leader(any_cluster) -> None:
     before = hash_after(any_cluster, "SET k v")
     any_cluster.kill(any_cluster.wait_for_leader())
     assert any_cluster.content_hash() == before
 
 
-def test_differences_name_the_keys(any_cluster: LocalCluster) -> None:
+def test_differences_name_the_keys(any_cluster) -> None:
     first = hash_after(any_cluster, "SET same 1", "SET n 1", "SADD s a", "MOVE s 2")
     assert first.differences(hash_after(any_cluster, "SET same 1", "SET n 2")) == [
         "key b'n': string b'1' != string b'2'",
@@ -80,7 +68,7 @@ def test_differences_name_the_keys(any_cluster: LocalCluster) -> None:
     ]
 
 
-def test_differences_are_bounded(any_cluster: LocalCluster) -> None:
+def test_differences_are_bounded(any_cluster) -> None:
     pairs = " ".join(f"k{number} {'v' * 1000}" for number in range(1000))
     *lines, rest = hash_after(any_cluster, f"MSET {pairs}").differences(hash_after(any_cluster))
     assert rest == "and 990 more keys"

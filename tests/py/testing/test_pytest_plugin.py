@@ -1,28 +1,12 @@
 """Tests the pytest plugin by running passing and failing tests under pytester."""
 
-from importlib.metadata import entry_points
 from pathlib import Path
 
 import pytest
 
+from tests.py.support.inner_pytest import run
+
 pytest_plugins = ["pytester"]
-
-# pytest finds the plugin by the name of its entry point only if the package is installed.
-INSTALLED = any(point.name == "kvcluster" for point in entry_points(group="pytest11"))
-PLUGIN_ARGS = ["-p", "kvcluster" if INSTALLED else "kvcluster.testing.pytest_plugin"]
-
-
-@pytest.fixture(autouse=True)
-def no_other_plugins(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Loading all installed plugins would take most of the time of each test."""
-    monkeypatch.setenv("PYTEST_DISABLE_PLUGIN_AUTOLOAD", "1")
-
-
-def run(pytester: pytest.Pytester, source: str, *options: str) -> pytest.RunResult:
-    pytester.makepyfile(source)
-    args = ["-p", "no:cacheprovider", "--strict-markers", *PLUGIN_ARGS, *options]
-    return pytester.runpytest_subprocess(*args)
-
 
 FAILING_TEST = """
 from kvcluster.testing import RecordedClient

@@ -30,7 +30,7 @@ def starts(app: Project) -> None:
 
 def testcontainers(app: Project) -> None:
     """Version 12 needs a newer Node.js than Debian's. Ryuk's image would need a registry."""
-    example = Guide("docs/guides/fault-testing.md").block("Use the image with Testcontainers", 0)
+    example = Guide("docs/guides/replacing-redis.md").block("Use the image with Testcontainers", 0)
     (app.shell.directory / "example.mjs").write_text(example)
     tool("npm", *NPM_INSTALL, "@testcontainers/redis@11", cwd=app.shell.directory)
     count, url = app.shell("TESTCONTAINERS_RYUK_DISABLED=true node example.mjs").split()

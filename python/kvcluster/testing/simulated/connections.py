@@ -1,0 +1,301 @@
+"""The sockets that redis-py gets for the addresses of a simulated cluster."""
+
+from __future__ import annotations
+
+import errno
+import socket
+import threading
+import weakref
+from collections.abc import Callable, Collection
+from dataclasses import dataclass
+from typing import Any
+
+from kvcluster._core.sim import ScriptedCluster
+from kvcluster.client.directory import Address
+from kvcluster.testing.command_faults import Command, CommandFault, CommandFaults, Stage
+from kvcluster.testing.conversation import Conversation
+from kvcluster.testing.simulated.scheduler import Scheduler, ThreadGroup
+
+DOMAIN = "kvcluster.invalid"
+PORT = 6379
+_ROUND_TRIP_SECONDS = 0.0003
+_CONNECT_SECONDS = 127.0  # Linux gives up on a silent host after this time.
+_POLL_SECONDS = 0.005
+_FAULTS = ThreadGroup("fault", -1)
+
+
+def node_address(node: int) -> Address:
+    return f"node{node}.{DOMAIN}", PORT
+
+
+@dataclass(slots=True)
+class Sent:
+    """A command in the timeline."""
+
+    time_us: int
+    sender: ThreadGroup
+    command: Command
+    reply: bytes | None = None  # Its start.
+
+
+class Connections:
+    """All connections of a cluster, and the faults of `url`. Its members are as in `ClientProxy`.
+
+    Attributes:
+        sent: The commands of the application.
+        on_command: Receives each of them, and may arm a fault for it.
+        powered_off: The nodes whose machine does not answer.
+    """
+
+    def __init__(
+        self,
+        core: ScriptedCluster,
+        scheduler: Scheduler,
+        faults: CommandFaults,
+        choose_node: Callable[[], Address | None],
+    ) -> None:
+        self.core, self.scheduler, self.faults = core, scheduler, faults
+        self.delay_seconds = 0.0
+        self.sent: list[Sent] = []
+        self.on_command: Callable[[Sent], None] = lambda sent: None
+        self.powered_off: set[int] = set()
+        self.by_id: dict[int, Socket] = {}
+        self._choose_node = choose_node
+        self._nodes = {node_address(node): node for node in range(1, 8)}
+        self._is_url_silent = False
+        self._silenced: list[Socket] = []
+        self._owners: list[weakref.ref[Any]] = []
+
+    def connect(self, connection: Any, *, is_observed: bool) -> Socket:
+        """Connects a redis-py connection. Only observed commands are recorded and get faults."""
+        address = connection.host, int(connection.port)
+        is_url = address == (DOMAIN, PORT)
+        timeout = connection.socket_connect_timeout or _CONNECT_SECONDS
+        deadline = self.scheduler.after(timeout)
+        self.scheduler.wait(None, _ROUND_TRIP_SECONDS)
+        while True:
+            target = address if not is_url else None if self._is_url_silent else self._choose_node()
+            node = None if target is None else self._nodes.get(target, 0)
+            if node is not None and node not in self.powered_off:
+                break
+            if self.scheduler.now() >= deadline:
+                raise TimeoutError("timed out")
+            self.scheduler.wait(None, _POLL_SECONDS)
+        if not node or not self.core.is_running(node):
+            raise ConnectionRefusedError(errno.ECONNREFUSED, "Connection refused")
+        self._owners.append(weakref.ref(connection))
+        return Socket(self, node, is_url, is_observed, connection.socket_timeout)
+
+    def silence(self, *, new: bool) -> None:
+        self._is_url_silent |= new
+        self._silence(lambda each: each.is_url)
+
+    def heal(self) -> None:
+        self.delay_seconds, self._is_url_silent = 0.0, False
+        self._end_silence(lambda each: each.is_url)
+
+    def cut_all(self) -> None:
+        self.cut_except(())
+
+    def cut_except(self, nodes: Collection[Address]) -> None:
+        self.cut_where(lambda each: each.is_url and node_address(each.node) not in nodes)
+
+    def cut_where(self, is_lost: Callable[[Socket], bool]) -> None:
+        for each in list(filter(is_lost, self.by_id.values())):
+            each.cut()
+
+    def power_off(self, node: int) -> None:
+        """The node's direct connections stay silent until its machine is back."""
+        self.powered_off.add(node)
+        self._silence(lambda each: each.node == node and not each.is_url)
+
+    def power_on(self, node: int) -> None:
+        self.powered_off.discard(node)
+        self._end_silence(lambda each: each.node == node and not each.is_url)
+
+    def close(self) -> None:
+        """Disconnects all clients, so that one that outlives the cluster starts afresh."""
+        for owner in self._owners:
+            connection = owner()
+            if connection is not None and isinstance(connection._sock, Socket):
+                connection.disconnect()
+
+    def _silence(self, is_affected: Callable[[Socket], bool]) -> None:
+        for each in list(filter(is_affected, self.by_id.values())):
+            each.unlink()
+            self._silenced.append(each)
+
+    def _end_silence(self, is_affected: Callable[[Socket], bool]) -> None:
+        for each in list(filter(is_affected, self._silenced)):
+            self._silenced.remove(each)
+            each.cut()
+
+
+class Socket:
+    """The part of `socket.socket` that redis-py uses, and the relay between it and a node.
+
+    Attributes:
+        user: The task that has used it last.
+    """
+
+    def __init__(
+        self, hub: Connections, node: int, is_url: bool, is_observed: bool, timeout: float | None
+    ) -> None:
+        self.node, self.is_url, self.user = node, is_url, hub.scheduler.group
+        self._hub, self._scheduler, self._timeout = hub, hub.scheduler, timeout
+        self._talk = Conversation(hub.faults, self._on_command, self._on_reply)
+        self._is_observed = is_observed
+        self._unanswered: dict[Command, Sent] = {}
+        self._running: dict[Stage, CommandFault] = {}
+        self._input = bytearray()
+        self._delayed_until = 0.0
+        self._has_ended = self._is_closed = False
+        self._empty_polls = 0
+        self._id = hub.core.connect(node)
+        hub.by_id[self._id] = self
+
+    def sendall(self, data: bytes) -> None:
+        self._check_open()
+        self._scheduler.check_alive()
+        self.user, self._empty_polls = self._scheduler.group, 0
+        if self._is_observed:
+            self._talk.requests.feed(bytes(data))
+            self._forward_requests()
+        elif self._is_linked:
+            self._hub.core.write(self._id, bytes(data))
+
+    def recv(self, size: int, flags: int = 0) -> bytes:
+        if not self.wait_readable(self._timeout):
+            if self._timeout == 0:
+                raise BlockingIOError(errno.EAGAIN, "Resource temporarily unavailable")
+            raise TimeoutError("timed out")
+        self._check_open()
+        data = bytes(self._input[:size])
+        if not flags & socket.MSG_PEEK:
+            del self._input[:size]
+        return data
+
+    def recv_into(self, buffer: bytearray) -> int:
+        data = self.recv(len(buffer))
+        buffer[: len(data)] = data
+        return len(data)
+
+    def wait_readable(self, timeout: float | None) -> bool:
+        if self._is_readable():
+            return True
+        if timeout == 0:
+            # A pool polls once before each command. A loop that polls must let time pass.
+            self._empty_polls += 1
+            if self._empty_polls <= 2:
+                return False
+            timeout = _POLL_SECONDS
+        return self._scheduler.wait(self._is_readable, timeout)
+
+    def settimeout(self, timeout: float | None) -> None:
+        self._timeout = timeout
+
+    def gettimeout(self) -> float | None:
+        return self._timeout
+
+    def getsockname(self) -> Address:
+        return "192.0.2.100", self._id
+
+    def getpeername(self) -> Address:
+        return f"192.0.2.{self.node}", PORT
+
+    def shutdown(self, how: int) -> None:
+        self.close()
+
+    def close(self) -> None:
+        self._is_closed = True
+        if not self._talk.has_late_request:
+            self.unlink()
+
+    def on_news(self) -> None:
+        data, has_ended = self._hub.core.read(self._id)
+        if self._is_observed:
+            self._talk.replies.feed(data)
+            self._forward_replies()
+        else:
+            self._input += data
+        if has_ended:
+            self.cut()
+
+    def cut(self) -> None:
+        """Closes the connection. The client notices once a `before_reply` function has returned."""
+        self.unlink()
+        self._deliver(None)
+
+    def unlink(self) -> None:
+        """Closes the node's end only."""
+        if self._hub.by_id.pop(self._id, None):
+            self._hub.core.close(self._id)
+            self._talk.end()
+
+    @property
+    def _is_linked(self) -> bool:
+        return self._id in self._hub.by_id
+
+    def _is_readable(self) -> bool:
+        if self._input or self._is_closed:
+            return True
+        return self._has_ended and not any(each.calls_function for each in self._running.values())
+
+    def _check_open(self) -> None:
+        if self._is_closed:
+            raise OSError(errno.EBADF, "Bad file descriptor")
+
+    def _forward_requests(self) -> None:
+        if self._is_linked and Stage.REQUEST not in self._running:
+            data, fault = self._talk.take_requests()
+            if data:
+                self._hub.core.write(self._id, data)
+            self._continue_after(fault, self._forward_requests)
+
+    def _forward_replies(self) -> None:
+        if self._is_linked and Stage.REPLY not in self._running:
+            data, fault = self._talk.take_replies()
+            self._deliver(data)
+            self._continue_after(fault, self._forward_replies)
+
+    def _continue_after(self, fault: CommandFault | None, forward: Callable[[], None]) -> None:
+        if fault is None:
+            if self._talk.is_lost or (self._is_closed and not self._talk.has_late_request):
+                self.cut()
+            return
+
+        def run() -> None:
+            fault.run()
+            self._scheduler.wait(None, 0)  # The function may have ended the connection.
+            del self._running[fault.stage]
+            forward()
+
+        self._running[fault.stage] = fault
+        self._scheduler.start(threading.Thread(target=run), _FAULTS)
+
+    def _deliver(self, data: bytes | None) -> None:
+        """Passes bytes, or the end of the stream, to the client."""
+
+        def arrive() -> None:
+            self._input += data or b""
+            self._has_ended |= data is None
+
+        now = self._scheduler.now()
+        if data and self.is_url and self._hub.delay_seconds:
+            due = self._scheduler.after(self._hub.delay_seconds)
+            self._delayed_until = max(self._delayed_until, due)
+        if self._delayed_until > now:
+            self._delayed_until += 1  # This preserves the order.
+            self._scheduler.call_later((self._delayed_until - now) / 1e6, arrive)
+        else:
+            arrive()
+
+    def _on_command(self, command: Command) -> None:
+        if not command.is_auxiliary:
+            sent = self._unanswered[command] = Sent(self._scheduler.now(), self.user, command)
+            self._hub.sent.append(sent)
+            self._hub.on_command(sent)
+
+    def _on_reply(self, command: Command, reply: bytes) -> None:
+        if sent := self._unanswered.pop(command, None):
+            sent.reply = reply[:100]

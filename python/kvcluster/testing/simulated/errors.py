@@ -1,0 +1,12 @@
+"""The exceptions of a simulation."""
+
+
+class SimulationError(BaseException):
+    """The simulation cannot continue: a thread is stuck, time is up or an invariant is violated.
+
+    It is no `Exception`, so that an application's retry loop does not hide it.
+    """
+
+
+class TaskKilled(Exception):  # noqa: N818
+    """The task has no result, because it was killed."""

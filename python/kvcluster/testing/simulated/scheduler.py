@@ -1,0 +1,291 @@
+"""Runs the threads of a simulation one at a time, in an order that the seed decides.
+
+A thread runs until it waits. It then picks the next thread itself, and advances the nodes for as
+long as none is ready. Greenlets would be cheaper, but redis-py keeps state for each thread.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import ctypes
+import heapq
+import itertools
+import math
+import random
+import signal
+import sys
+import threading
+import traceback
+from collections.abc import Callable
+from dataclasses import dataclass, field
+
+from kvcluster._core.sim import ScriptedCluster, set_redirected
+from kvcluster.testing.simulated.errors import SimulationError
+
+# Real seconds for which a thread may run without waiting, while others wait for their turn.
+STUCK_SECONDS = 30.0
+STUCK_SIGNAL = signal.SIGURG  # It interrupts the main thread, and is ignored by default.
+# A thread in one of these waits for a person.
+_INTERACTIVE = {"bdb", "pydevd", "debugpy", "ipykernel", "IPython", "code", "_pyrepl"}
+# A killed thread that has caught this many `Killed` would never end.
+_MAX_KILLS = 100
+_thread_start, _thread_join = threading.Thread.start, threading.Thread.join
+
+
+class Killed(BaseException):
+    """Unwinds a thread whose task was killed."""
+
+
+@dataclass(eq=False, slots=True)
+class ThreadGroup:
+    """The threads of one task. They are paused and killed together."""
+
+    name: str
+    number: int
+    paused_until: float = 0
+    crash: Callable[[float], None] | None = None  # Kills a restartable task for some seconds.
+
+
+@dataclass(eq=False, slots=True)
+class _Thread:
+    thread: threading.Thread
+    group: ThreadGroup
+    deadline: float = 0
+    is_ready: Callable[[], object] | None = None
+    kills: int = 0  # Positive once the thread is killed.
+    turn: threading.Lock = field(default_factory=threading.Lock)
+
+
+class Scheduler:
+    """Times are in virtual microseconds, and durations in seconds.
+
+    Args:
+        on_news: Receives the ID of each connection that has new bytes or has ended.
+
+    Attributes:
+        failure: Why the simulation cannot continue. Each wait of the test's thread raises it.
+        limit: The time at which the simulation fails.
+    """
+
+    def __init__(
+        self, core: ScriptedCluster, seed: int, max_seconds: float, on_news: Callable[[int], None]
+    ) -> None:
+        self.now = core.now
+        self.failure: SimulationError | None = None
+        self.limit = max_seconds * 1e6
+        self.is_picking = False
+        self._core = core
+        self._on_news = on_news
+        self._random = random.Random(f"threads {seed}")
+        self._main = self._current = _Thread(threading.current_thread(), ThreadGroup("test", 0))
+        self._main.turn.acquire()
+        self._threads = [self._main]
+        self._exited: list[threading.Thread] = []
+        self._timers: list[tuple[float, int, Callable[[], object]]] = []
+        self._timer_numbers = itertools.count()
+        self._group_numbers = itertools.count(1)
+        self._waits = 0
+
+    @property
+    def group(self) -> ThreadGroup:
+        """The group of the running thread."""
+        return self._current.group
+
+    @property
+    def has_turn(self) -> bool:
+        """Whether the caller is the running thread of the simulation."""
+        return self._current.thread is threading.current_thread()
+
+    def new_group(self, name: str) -> ThreadGroup:
+        number = next(self._group_numbers)
+        return ThreadGroup(f"{name}-{number}", number)
+
+    def after(self, seconds: float) -> float:
+        """Returns the time after this duration, which lasts at least a microsecond."""
+        return self.now() + max(1, seconds * 1e6)
+
+    def call_later(self, seconds: float, function: Callable[[], object]) -> None:
+        """Schedules a function that does not wait."""
+        heapq.heappush(self._timers, (self.after(seconds), next(self._timer_numbers), function))
+
+    def wait(self, is_ready: Callable[[], object] | None, seconds: float | None = None) -> bool:
+        """Lets the others run until `is_ready()` or the timeout. Returns whether it is ready."""
+        me = self.check_alive()
+        if self.is_picking:
+            raise SimulationError("a callback of the simulation tried to wait")
+        self._waits += 1
+        me.is_ready, me.deadline = is_ready, math.inf if seconds is None else self.after(seconds)
+        if (successor := self._pick()) is not me:
+            self._switch(me, successor)
+        self.check_alive()
+        return is_ready is not None and bool(is_ready())
+
+    def check_alive(self) -> _Thread:
+        """Raises unless the calling thread may continue."""
+        me = self._current
+        if not self.has_turn:
+            raise SimulationError(
+                "only threads that the test starts after the simulated cluster can use it. "
+                "Create the thread or its pool inside the test, or use kv_cluster"
+            )
+        if me.kills > _MAX_KILLS:
+            self._exit(me)
+            me.turn.acquire()  # Nothing releases it.
+        if me.kills:
+            me.kills += 1
+            raise Killed
+        if self.failure is not None and me is self._main:
+            raise self.failure
+        return me
+
+    def start(self, thread: threading.Thread, group: ThreadGroup | None = None) -> None:
+        """Starts a thread. By default, a task owns the threads that it starts."""
+        if group is None:
+            group = self.new_group("thread") if self._current is self._main else self.group
+        me = _Thread(thread, group, self.after(self._random.uniform(0, 0.0002)))
+        me.turn.acquire()
+        run = thread.run
+
+        def run_in_turn() -> None:
+            self._await_turn(me)
+            set_redirected(True)
+            try:
+                with contextlib.suppress(Killed):
+                    self.check_alive()
+                    run()
+            finally:
+                self._exited.append(thread)
+                self._exit(me)
+
+        if thread.ident is None:  # Otherwise the start raises.
+            thread.daemon = True
+            thread.run = run_in_turn  # type: ignore[method-assign]
+        was_redirected = set_redirected(False)
+        try:
+            _thread_start(thread)
+        finally:
+            set_redirected(was_redirected)
+        self._threads.append(me)
+
+    def is_running(self, thread: threading.Thread) -> bool:
+        return any(each.thread is thread for each in self._threads)
+
+    def kill(self, group: ThreadGroup) -> None:
+        """Makes each thread of the group raise `Killed` at its next turn."""
+        for each in self._threads:
+            if each.group is group:
+                each.kills = each.kills or 1
+
+    def resume_all(self) -> None:
+        for each in self._threads:
+            each.group.paused_until = 0
+
+    def close(self) -> None:
+        """Kills all other threads, and waits for them."""
+        while len(self._threads) > 1:
+            victim = self._threads[-1]
+            victim.kills = victim.kills or 1
+            self.failure = self.failure or SimulationError("the simulated cluster is closed")
+            self._switch(self._main, victim)
+
+    def _pick(self) -> _Thread:
+        self.is_picking = True
+        try:
+            while self.failure is None:
+                now = self.now()
+                while self._timers and self._timers[0][0] <= now:
+                    heapq.heappop(self._timers)[2]()
+                if ready := [each for each in self._threads if _can_run(each, now)]:
+                    return ready[0] if len(ready) == 1 else self._random.choice(ready)
+                if now >= self.limit:
+                    raise SimulationError(self._describe_waits())
+                for connection in self._core.run(math.ceil(self._next_time(now))):
+                    self._on_news(connection)
+        except SimulationError as error:
+            self.failure = error
+        except Exception as error:
+            self.failure = SimulationError(f"kvcluster has failed in the simulation: {error}")
+            self.failure.__cause__ = error
+        finally:
+            self.is_picking = False
+        return self._main
+
+    def _next_time(self, now: int) -> float:
+        end = min(self.limit, self._timers[0][0]) if self._timers else self.limit
+        for each in self._threads:
+            paused_until = each.group.paused_until
+            end = min(end, paused_until if paused_until > now else each.deadline)
+        return end
+
+    def _exit(self, me: _Thread) -> None:
+        if me is self._current:  # Otherwise it was stuck, and has lost its turn.
+            self._threads.remove(me)
+            self._current = self._pick()
+            set_redirected(False)
+            self._current.turn.release()
+
+    def _switch(self, me: _Thread, successor: _Thread) -> None:
+        was_redirected = set_redirected(False)
+        self._current = successor
+        successor.turn.release()
+        try:
+            self._await_turn(me)
+        except BaseException:  # A signal, such as Ctrl-C, has reached the main thread.
+            self.failure = self.failure or SimulationError("the simulation was interrupted")
+            self._await_turn(me)
+            raise
+        finally:
+            set_redirected(was_redirected)
+
+    def _await_turn(self, me: _Thread) -> None:
+        progress = self._waits, self.now()
+        while not me.turn.acquire(timeout=STUCK_SECONDS):
+            if progress == (progress := (self._waits, self.now())) and self._report_stuck(me):
+                return
+        # Python's cleanup after a thread must not run beside the next one.
+        while self._exited:
+            _thread_join(self._exited.pop())
+
+    def _report_stuck(self, me: _Thread) -> bool:
+        """Ends the running thread, which spins or is blocked. Returns whether `me` takes over."""
+        stuck = self._current
+        frame = sys._current_frames().get(stuck.thread.ident or 0)
+        callers = traceback.walk_stack(frame) if frame else ()
+        packages = {each.f_globals.get("__name__", "").partition(".")[0] for each, _ in callers}
+        if not packages or packages & _INTERACTIVE or self._main not in (me, stuck):
+            return False
+        self.failure = SimulationError(
+            f"{stuck.group.name} has run for {STUCK_SECONDS:g} real seconds without a simulated "
+            "wait, so no other thread can run. Use kv_cluster for threads that wait for each other "
+            f"through real I/O. It is here:\n{''.join(traceback.format_stack(frame, 5))}"
+        )
+        if stuck is self._main:
+            signal.pthread_kill(stuck.thread.ident or 0, STUCK_SIGNAL)
+            return False
+        self._threads.remove(stuck)
+        self._current = me
+        ident = ctypes.c_ulong(stuck.thread.ident or 0)
+        ctypes.pythonapi.PyThreadState_SetAsyncExc(ident, ctypes.py_object(Killed))
+        return True
+
+    def _describe_waits(self) -> str:
+        frames = sys._current_frames()
+        lines = [
+            f"the test has not ended after {self.limit / 1e6:g} virtual seconds. If it needs more, "
+            "pass max_seconds to the cluster. The threads wait here:"
+        ]
+        for each in self._threads:
+            stack = traceback.extract_stack(frames.get(each.thread.ident or 0))
+            own = [at for at in stack if not at.filename.startswith(_LIBRARY_PATHS)] or stack
+            lines.append(f"  {each.group.name}: {own[-1].filename}:{own[-1].lineno} {own[-1].line}")
+        return "\n".join(lines)
+
+
+_LIBRARY_PATHS = (sys.prefix, sys.base_prefix, __file__.partition("/testing/simulated/")[0], "<")
+
+
+def _can_run(thread: _Thread, now: int) -> bool:
+    if thread.kills:
+        return True
+    is_due = thread.deadline <= now or (thread.is_ready is not None and bool(thread.is_ready()))
+    return is_due and thread.group.paused_until <= now

@@ -1,0 +1,145 @@
+"""Tests the marker kv_seeds, the shop in demo/, and replays in new processes."""
+
+import os
+import re
+import shlex
+import shutil
+import subprocess
+import sys
+
+import pytest
+
+from tests.py.support.effort import sized
+from tests.py.support.inner_pytest import run
+from tests.py.support.repository import ROOT
+
+pytest_plugins = ["pytester"]
+
+BUGS = {"RepeatedDecrement", "ExpiredLock", "LostJob", "RepeatedJob"}
+
+
+@pytest.fixture
+def shop(pytester):
+    shutil.copytree(ROOT / "demo/shop", pytester.path, dirs_exist_ok=True)
+    return pytester
+
+
+def test_each_bug_is_found_and_its_command_replays_it(shop, monkeypatch):
+    monkeypatch.setenv("PYTHONHASHSEED", "7")
+    output = run(shop, None, "-k", " or ".join(BUGS), "--kv-artifacts=first").stdout.str()
+    commands = re.findall(r"^Replay it: PYTHONHASHSEED=7 pytest (.*)", output, re.MULTILINE)
+    assert {re.search(r"\[(\w+)\]", each)[1] for each in commands} == BUGS
+    assert "did not repeat" not in output
+    for command in commands:
+        run(shop, None, *shlex.split(command), "--kv-artifacts=second").assert_outcomes(failed=1)
+    first, second = (
+        [file.read_text() for file in sorted(shop.path.glob(f"{name}/*/*/timeline.txt"))]
+        for name in ("first", "second")
+    )
+    assert len(first) == len(BUGS)
+    assert first == second
+
+
+def test_correct_shop_passes(shop):
+    seeds = sized(brief=10, full=50)
+    result = run(
+        shop, None, "-k", " and ".join(f"not {bug}" for bug in BUGS), f"--kv-seeds={seeds}"
+    )
+    result.assert_outcomes(passed=3)
+    result.stdout.fnmatch_lines(
+        [f"*[[]Shop]: {seeds} seeds passed with * faults; * had no fault"] * 3
+    )
+
+
+SEARCHES = """
+import itertools, pytest, redis
+from redis.backoff import NoBackoff
+from redis.retry import Retry
+
+runs, modules = itertools.count(), itertools.count()
+
+@pytest.fixture(scope="module")
+def module():
+    return next(modules)
+
+@pytest.fixture
+def client(kv_sim, module):
+    assert module == 0
+    return redis.from_url(kv_sim.url, retry=Retry(NoBackoff(), 9))
+
+@pytest.mark.kv_seeds(50)
+def test_repeat(kv_sim, client):
+    kv_sim.kill(kv_sim.wait_for_leader())
+    kv_sim.inject_random_faults(["lose_request", "lose_reply"], max_faults=9)
+    for command in ("GET", "TTL", "TYPE", "EXISTS", "STRLEN") * 3:
+        client.execute_command(command, "n")
+    assert client.incr("n") == 1
+
+@pytest.mark.kv_seeds(3)
+def test_no_command(kv_sim, client):
+    kv_sim.inject_random_faults()
+
+@pytest.mark.kv_seeds(3)
+def test_flaky(client):
+    assert client.set("n", next(runs), get=True) is None and client.get("n") != b"1"
+
+@pytest.mark.kv_seeds(3)
+def test_wrong_fixture(kv_cluster):
+    pass
+
+def test_content(kv_sim, client):
+    before = kv_sim.content_hash()
+    client.set("stock", 1)
+    assert before == kv_sim.content_hash()
+
+def test_unread_error(kv_sim):
+    kv_sim.spawn(divmod, 1, 0)
+    kv_sim.sleep(1)
+
+def test_real_time_afterwards():
+    import time
+    assert time.time() > 1_750_000_000
+"""
+
+
+def test_reports(pytester, monkeypatch):
+    monkeypatch.delenv("PYTHONHASHSEED", raising=False)
+    result = run(pytester, SEARCHES)
+    result.assert_outcomes(passed=2, failed=4, errors=1, warnings=1)
+    for lines in (
+        ["E*node ?: became LEADER*", "E*test: INCRBY n 1 -> 1", "E* reply to INCRBY n 1 lost"],
+        ["Seed * failed. It needs 1 of its * faults:", "  0.INCRBY.1: reply to INCRBY n 1 lost"],
+        ["Replay it: pytest *::test_repeat --kv-seed=*", "PYTHONHASHSEED was not set*"],
+        ["*FaultNotFired: 3 seeds passed, but no fault was injected"],
+        ["Seed 2 failed. No fault was injected.", "*command 1 was `test: SET n 1 GET`, and then*"],
+        ["*use kv_seeds with the fixture kv_sim*"],
+        ["E*key b'stock': missing != string b'1'"],
+        ["E*ZeroDivisionError*"],
+    ):
+        result.stdout.fnmatch_lines(lines)
+
+
+TRACES = """
+import sys, warnings
+from kvcluster import SimulatedCluster
+import shop, test_shop
+
+warnings.simplefilter("ignore")
+tests = [test for name, test in vars(test_shop).items() if name.startswith("test_")]
+for seed in map(int, sys.argv[1:]):
+    with SimulatedCluster(seed=seed) as cluster:
+        tests[seed % len(tests)](cluster, shop.Shop)
+        print(seed, cluster.trace_hash)
+"""
+
+
+def test_seeds_repeat_in_another_process_and_order(shop):
+    def traces(seeds):
+        command = [sys.executable, "-c", TRACES, *map(str, seeds)]
+        output = subprocess.check_output(command, env=os.environ | {"PYTHONHASHSEED": "0"})
+        return sorted(output.splitlines())
+
+    seeds = range(sized(brief=12, full=60))
+    first = traces(seeds)
+    assert len({line.split()[1] for line in first}) == len(seeds)
+    assert traces(reversed(seeds)) == first

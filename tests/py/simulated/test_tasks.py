@@ -1,0 +1,148 @@
+"""Tests the tasks of a simulation, and the recipes in them."""
+
+import socket
+import threading
+import time
+
+import pytest
+import redis
+
+from kvcluster import SimulatedCluster, recipes
+from kvcluster.testing import SimulationError, TaskKilled
+from kvcluster.testing.simulated import scheduler
+
+
+def test_seed_decides_the_order_of_tasks():
+    def order(seed):
+        with SimulatedCluster(seed=seed) as cluster:
+            tasks = [cluster.spawn(cluster.client().incr, "n") for _ in range(3)]
+            return tuple(task.result() for task in tasks)
+
+    orders = [order(seed) for seed in range(8)]
+    assert len(set(orders)) > 2
+    assert order(3) == orders[3]
+
+
+def test_result_raises_the_error_of_the_task(kv_sim):
+    with pytest.raises(ZeroDivisionError):
+        kv_sim.spawn(divmod, 1, 0).result()
+    with pytest.raises(TimeoutError, match="sleep-2 still runs after 5 virtual seconds"):
+        kv_sim.spawn(time.sleep, 10).result(timeout=5)
+
+
+def test_error_that_nobody_reads_is_raised_at_the_end():
+    with pytest.raises(ZeroDivisionError), SimulatedCluster(1) as cluster:
+        cluster.spawn(divmod, 1, 0)
+        cluster.sleep(1)
+
+
+def test_pause_and_kill_include_the_threads_of_the_task(kv_sim):
+    def count():
+        client = redis.from_url(kv_sim.url)
+        try:
+            while client.incr("n"):
+                time.sleep(1)
+        finally:
+            client.set("cleanup", 1)
+
+    def process():
+        threading.Thread(target=count).start()
+        threading.Event().wait()
+
+    client, task = kv_sim.client(), kv_sim.spawn(process)
+    for action, expected in (
+        (int, 3),
+        (task.pause, 3),
+        (task.resume, 6),
+        (task.kill, 6),
+        (task.restart, 9),
+    ):
+        action()
+        kv_sim.sleep(2.5)
+        assert client.mget("n", "cleanup") == [b"%d" % expected, None]
+    task.kill()
+    with pytest.raises(TaskKilled):
+        task.result()
+
+
+def test_task_that_swallows_its_kill_still_ends():
+    def stubborn():
+        while True:
+            try:
+                time.sleep(1)
+            except BaseException:
+                continue
+
+    with SimulatedCluster(1) as cluster:
+        cluster.spawn(stubborn)
+        cluster.sleep(1)
+    assert SimulatedCluster.current is None
+
+
+def test_endless_wait_names_the_threads():
+    def worker():
+        redis.from_url(cluster.url, socket_timeout=None).blpop("never")
+
+    expected = r"(?s)not ended after 30 virtual seconds.*worker-1: .*blpop"
+    with (
+        pytest.raises(SimulationError, match=expected),
+        SimulatedCluster(max_seconds=30) as cluster,
+    ):
+        cluster.spawn(worker).result()
+
+
+def test_watchdog_names_a_task_that_spins(monkeypatch):
+    def spin():
+        monkeypatch.setattr(scheduler, "STUCK_SECONDS", 0.2)
+        time.sleep(2)
+        while True:
+            pass
+
+    with pytest.raises(SimulationError, match="spin-1 has run"), SimulatedCluster(1) as cluster:
+        task = cluster.spawn(spin)
+        cluster.sleep(1)
+        task.result()
+
+
+def test_watchdog_interrupts_a_test_that_waits_for_a_task_through_real_io(monkeypatch):
+    monkeypatch.setattr(scheduler, "STUCK_SECONDS", 0.2)
+    left, right = socket.socketpair()
+    with (
+        left,
+        right,
+        pytest.raises(SimulationError, match="test has run"),
+        SimulatedCluster(1) as cluster,
+    ):
+        cluster.spawn(left.send, b"x")
+        right.recv(1)
+
+
+@pytest.mark.kv_seeds(10)
+@pytest.mark.parametrize("kind", ["recipe", "redis-py"])
+def test_locks_exclude_each_other_during_failovers(kv_sim, kind):
+    holders = []
+
+    def work():
+        client = kv_sim.client()
+        for _ in range(3):
+            with recipes.Lock(client, "l", ttl=20) if kind == "recipe" else client.lock("l", 20):
+                holders.append(1)
+                time.sleep(0.1)
+                assert len(holders) == holders.pop()
+
+    kv_sim.inject_random_faults(["kill", "cut_power", "pause", "isolate", "lose_reply"])
+    for task in [kv_sim.spawn(work) for _ in range(3)]:
+        task.result()
+
+
+@pytest.mark.kv_seeds(20)
+def test_client_applies_each_write_once_under_all_faults(kv_sim):
+    def work():
+        client = kv_sim.client(timeout=60)
+        return [client.incr("n") for _ in range(5)]
+
+    kv_sim.inject_random_faults(max_faults=8)
+    tasks = [kv_sim.spawn(work) for _ in range(3)]
+    assert sorted(count for task in tasks for count in task.result()) == list(range(1, 16))
+    kv_sim.recover()
+    kv_sim.assert_hashes_equal()

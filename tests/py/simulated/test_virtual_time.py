@@ -1,0 +1,182 @@
+"""Tests what a simulation replaces, and what it leaves alone."""
+
+import asyncio
+import datetime
+import gc
+import http.server
+import os
+import queue
+import random
+import socket
+import subprocess
+import sys
+import threading
+import time
+import urllib.request
+import uuid
+from concurrent.futures import ThreadPoolExecutor
+from time import monotonic as imported_monotonic
+
+import pytest
+import redis
+import redis.asyncio
+from freezegun import freeze_time
+
+import kvcluster.asyncio
+from kvcluster import SimulatedCluster
+from kvcluster.testing import SimulationError
+
+START = 1_700_000_000
+OLDER_LOCKS = [threading.Lock(), threading.RLock(), threading.Semaphore(), threading.Condition()]
+
+
+def test_all_clocks_follow_virtual_time(kv_sim):
+    before = imported_monotonic(), time.perf_counter()
+    time.sleep(60)
+    assert (imported_monotonic() - 60, time.perf_counter() - 60) == pytest.approx(before)
+    assert time.time() == pytest.approx(START + kv_sim.now, abs=1e-5)
+    assert datetime.datetime.now(datetime.UTC).timestamp() == pytest.approx(time.time(), abs=1e-5)
+    assert datetime.date.today().year == time.gmtime().tm_year == 2023
+    assert kv_sim.client().time()[0] == int(time.time())
+
+
+def test_keys_expire_in_virtual_time(kv_sim):
+    client = redis.from_url(kv_sim.url)
+    client.set("k", "v", ex=60)
+    kv_sim.sleep(59)
+    assert client.get("k") == b"v"
+    kv_sim.sleep(2)
+    assert client.get("k") is None
+
+
+def test_loops_that_never_sleep_let_time_pass(kv_sim):
+    end = time.time() + 0.01
+    while time.time() < end:
+        pass
+    subscriber = redis.from_url(kv_sim.url).pubsub()
+    subscriber.subscribe("news")
+    while subscriber.get_message() is None:
+        pass
+    assert kv_sim.now < 1
+
+
+def test_seed_decides_all_randomness():
+    def draw(seed):
+        with SimulatedCluster(1, seed=seed):
+            ids = uuid.uuid1(), uuid.uuid4()
+            return os.urandom(8), random.random(), random.Random().random(), *ids
+
+    assert draw(1) == draw(1)
+    assert not set(draw(1)) & set(draw(2))
+
+
+@pytest.mark.parametrize("lock", OLDER_LOCKS, ids=["Lock", "RLock", "Semaphore", "Condition"])
+def test_lock_from_before_the_simulation_waits_in_virtual_time(kv_sim, lock):
+    def hold():
+        with lock:
+            time.sleep(10)
+
+    for task in [kv_sim.spawn(hold) for _ in range(3)]:
+        task.result()
+    assert 30 < kv_sim.now < 31
+
+
+@pytest.mark.parametrize("kind", [queue.Queue, queue.SimpleQueue])
+def test_queues_and_timers_wait_in_virtual_time(kv_sim, kind):
+    items = kind()
+    threading.Timer(20, items.put, ["late"]).start()
+    with pytest.raises(queue.Empty):
+        items.get(timeout=10)
+    assert items.get() == "late"
+    assert 20 < kv_sim.now < 21
+
+
+def test_thread_pool_is_simulated(kv_sim):
+    client = redis.from_url(kv_sim.url)
+    with ThreadPoolExecutor(4) as pool:
+        counts = pool.map(lambda _: time.sleep(5) or client.incr("n"), range(8))
+        assert sorted(counts) == list(range(1, 9))
+    assert 10 < kv_sim.now < 11
+
+
+def test_older_thread_keeps_real_time_and_cannot_connect():
+    with ThreadPoolExecutor(1) as older:
+        older.submit(int).result()
+        with SimulatedCluster(1) as cluster:
+            clock, ping = older.submit(time.time), older.submit(redis.from_url(cluster.url).ping)
+            older.shutdown()
+    assert clock.result() > START + 10**6
+    assert isinstance(ping.exception(), SimulationError)
+
+
+def test_other_io_is_left_alone(kv_sim):
+    subprocess.run([sys.executable, "-c", "import time; time.sleep(0.2)"], check=True, timeout=60)
+    assert asyncio.run(asyncio.wait_for(asyncio.to_thread(time.time), 60)) > START + 10**6
+    with http.server.HTTPServer(("127.0.0.1", 0), http.server.BaseHTTPRequestHandler) as server:
+        thread = threading.Thread(target=server.serve_forever, args=[0.01])
+        thread.start()
+        with pytest.raises(urllib.error.HTTPError, match="501") as raised:
+            urllib.request.urlopen(f"http://127.0.0.1:{server.server_port}")
+        raised.value.close()
+        server.shutdown()
+        thread.join()
+
+
+def test_real_cluster_stays_reachable(shared_cluster, kv_sim):
+    with redis.Redis(port=shared_cluster.port(1)) as real:
+        assert real.time()[0] > START + 10**6
+
+
+def test_other_clients_are_pointed_to_kv_cluster(kv_sim):
+    async def ping(client):
+        async with client:
+            await client.ping()
+
+    host, port = kv_sim.address(1).split(":")
+    assert host.endswith(".invalid")
+    for connect in (
+        lambda: asyncio.run(ping(redis.asyncio.from_url(kv_sim.url))),
+        lambda: asyncio.run(ping(kvcluster.asyncio.Client(kv_sim.nodes))),
+        lambda: socket.create_connection((host, port)),
+        kv_sim.async_client,
+    ):
+        with pytest.raises(RuntimeError, match="kv_cluster"):
+            connect()
+
+
+def test_cluster_works_while_freezegun_stops_the_clock():
+    with freeze_time("2020-01-01"), SimulatedCluster() as cluster:
+        cluster.kill(cluster.wait_for_leader())
+        assert redis.from_url(cluster.url).incr("n") == 1
+        assert datetime.date.today().year == 2020
+
+
+@pytest.mark.parametrize("error", [None, KeyError, KeyboardInterrupt])
+def test_everything_is_restored(error):
+    def patched():
+        functions = threading.Thread.start, redis.Connection._connect, socket.getaddrinfo
+        return functions, gc.isenabled(), random.getstate(), threading.active_count()
+
+    before = patched()
+    try:
+        with SimulatedCluster() as cluster:
+            cluster.spawn(time.sleep, 100)
+            cluster.sleep(1)
+            if error:
+                raise error
+    except (KeyError, KeyboardInterrupt):
+        pass
+    assert patched() == before
+    assert time.time() > START + 10**6
+
+
+def test_client_that_outlives_a_cluster_reaches_the_next():
+    client = redis.from_url("redis://kvcluster.invalid")
+    for _ in range(2):
+        with SimulatedCluster(1):
+            assert client.incr("n") == 1
+
+
+def test_only_one_cluster_is_open(kv_sim):
+    with pytest.raises(ValueError, match="while no other one is open"):
+        SimulatedCluster().start()
