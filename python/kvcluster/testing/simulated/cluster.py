@@ -114,7 +114,7 @@ class SimulatedCluster(ClusterMembers):
         self._proxy, self._links = self._connections, SimulatedLinks(self._core)
         self._processes: dict[int, SimulatedProcess] = {}
         self._disks: dict[int, SimulatedDisk] = {}
-        self._random_faults = RandomFaults(self, only_faults)
+        self._random_faults = RandomFaults(self, self._scheduler, seed, only_faults)
         self._connections.on_command = self._random_faults.on_command
         self._needs_random_fault = True
         self._tasks: list[Task[Any]] = []

@@ -10,15 +10,12 @@ from __future__ import annotations
 import random
 from collections import Counter
 from collections.abc import Callable, Collection, Sequence
-from typing import TYPE_CHECKING
 
+from kvcluster.testing.cluster_faults import ClusterFaults
 from kvcluster.testing.command_faults import Command, CommandFault, CommandTarget
 from kvcluster.testing.simulated.connections import Sent
-from kvcluster.testing.simulated.scheduler import ThreadGroup
+from kvcluster.testing.simulated.scheduler import Scheduler, ThreadGroup
 from kvcluster.text.wording import format_list
-
-if TYPE_CHECKING:
-    from kvcluster.testing.simulated.cluster import SimulatedCluster
 
 _NODE_KINDS = ("kill", "cut_power", "pause", "isolate")
 KINDS = (*_NODE_KINDS, "lose_request", "lose_reply", "hold_reply", "pause_task", "kill_task")
@@ -46,13 +43,15 @@ class RandomFaults:
         was_started: Whether the test has asked for random faults.
     """
 
-    def __init__(self, cluster: SimulatedCluster, only: Collection[str] | None) -> None:
+    def __init__(
+        self, cluster: ClusterFaults, scheduler: Scheduler, seed: int, only: Collection[str] | None
+    ) -> None:
         self.was_started = False
-        self._cluster = cluster
+        self._cluster, self._scheduler, self._seed = cluster, scheduler, seed
         self._only = only
         self._kinds: Sequence[str] = ()
         self._left = 0
-        self._random = random.Random(f"faults {cluster.seed}")
+        self._random = random.Random(f"faults {seed}")
         self._chance = self._random.uniform(*_CHANCES)
         self._commands: Counter[str] = Counter()
         self._uses: Counter[tuple[str, bytes]] = Counter()
@@ -92,7 +91,7 @@ class RandomFaults:
             self._ttls[sender] = ttl
         name = f"{series}.{self._commands[series]}"
         if name in self._only if self._only is not None else self._draws(command):
-            self._inject(name, sent, random.Random(f"fault {self._cluster.seed} {name}"))
+            self._inject(name, sent, random.Random(f"fault {self._seed} {name}"))
 
     def _draws(self, command: Command) -> bool:
         is_script = command.name.startswith(("EVAL", "FCALL")) and len(command.words) > 1
@@ -118,7 +117,7 @@ class RandomFaults:
                 if self._kinds and (what := inject()):
                     self._injected[name] = f"{what} {after}"
 
-            cluster._scheduler.call_later(delay, run)
+            self._scheduler.call_later(delay, run)
 
         if kind in _NODE_KINDS:
             begin(lambda: self._fail_node(kind, draw, seconds), draw.uniform(0, _MAX_ONSET_SECONDS))
@@ -136,7 +135,7 @@ class RandomFaults:
     def _pause_task(self, group: ThreadGroup, seconds: float) -> str:
         what = f"{group.name} paused for {seconds:.3f} s"
         self._cluster._record(0, "task_paused", what)
-        group.paused_until = max(group.paused_until, self._cluster._scheduler.after(seconds))
+        group.paused_until = max(group.paused_until, self._scheduler.after(seconds))
         return what
 
     def _fail_node(self, kind: str, draw: random.Random, seconds: float) -> str | None:
@@ -160,7 +159,7 @@ class RandomFaults:
                 elif process.paused:
                     cluster.resume(node)
 
-        cluster._scheduler.call_later(seconds, end)
+        self._scheduler.call_later(seconds, end)
         return f"{kind}({node}) for {seconds:.3f} s"
 
 
