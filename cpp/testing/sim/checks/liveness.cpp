@@ -382,8 +382,17 @@ void Cluster::check_resources_released() {
     request_checkpoints();
     quiescent = wait_for_quiescence();
   }
-  // Log compaction runs shortly after a checkpoint.
-  run_until(scheduler_.now() + std::chrono::seconds(1), [] { return false; });
+  // Log compaction runs shortly after a checkpoint, and again after a snapshot transfer has ended.
+  const auto sends_snapshot = [this](const CheckpointTarget& target) {
+    Host& member = node(target.id);
+    return member.is_serving() && std::ranges::any_of(member.replica().core().status().peers,
+                                                      &raft::PeerStatus::installing_snapshot);
+  };
+  const Instant deadline = scheduler_.now() + timeout;
+  for (bool was_sending = true; was_sending && !invariants_.violation();) {
+    was_sending = scheduler_.now() < deadline && std::ranges::any_of(targets, sends_snapshot);
+    run_until(scheduler_.now() + std::chrono::seconds(1), [] { return false; });
+  }
   if (invariants_.violation()) return;
   for (const CheckpointTarget& target : targets) {
     Host& member = node(target.id);

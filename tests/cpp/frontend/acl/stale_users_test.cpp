@@ -287,6 +287,23 @@ TEST_F(StaleUsers, BlockingPopThatIsStillAllowedContinues) {
   EXPECT_EQ(execute_pending(), "*2\r\n$1\r\nq\r\n$1\r\nx\r\n");
 }
 
+TEST_F(StaleUsers, BlockedCommandOfADeletedUserIsDenied) {
+  log_in_with({"+@all", "~*"});
+  EXPECT_EQ(execute({"BLPOP", "q", "0"}), "");
+  delete_user("bob");
+  const Bytes reply = execute_pending();
+  EXPECT_TRUE(reply.starts_with("-NOPERM ")) << reply;
+}
+
+// A repair discards the users too. A Redis client receives TRYAGAIN as LOADING.
+TEST_F(StaleUsers, BlockedCommandMayBeRetriedIfARepairRemovesItsUser) {
+  log_in_with({"+@all", "~*"});
+  EXPECT_EQ(execute({"BLPOP", "q", "0"}), "");
+  view.node_status.phase = node::Phase::kRepairing;
+  delete_user("bob");
+  EXPECT_EQ(execute_pending(), "-LOADING this node is being repaired. Use another node.\r\n");
+}
+
 TEST_F(StaleUsers, RefusedCommandDoesNotRunAsNextUser) {
   log_in_with({"+@all", "~*"});
   const Bytes replies = execute_before_change("SET k v\r\nRESET\r\n", "bob", {"-set"});
