@@ -244,13 +244,21 @@ def _seed_count(item: pytest.Item) -> int | None:
     raise ValueError("use kv_seeds with the fixture kv_sim and a positive count, as kv_seeds(200)")
 
 
-@pytest.hookimpl(tryfirst=True)
-def pytest_runtest_protocol(item: pytest.Item) -> None:
+@pytest.hookimpl(specname="pytest_runtest_protocol", wrapper=True, tryfirst=True)
+def pytest_search_seeds(item: pytest.Item) -> Generator[None, object, object]:
+    """Precedes the wrappers of other plugins, so that each run has its own timeout."""
     count = None
     with suppress(ValueError):  # The setup reports it.
         count = _seed_count(item)
-    if count and item.config.getoption("--kv-seed") is None:
+    if count and item.config.getoption("--kv-seed") is None and _search(item).run.is_reported:
         _search(item).try_seeds(count)
+    return (yield)
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_runtest_protocol(item: pytest.Item) -> bool | None:
+    search = item.stash.get(_SEARCH, None)
+    return None if search is None or search.run.is_reported else search.run_unreported()
 
 
 def pytest_runtest_setup(item: pytest.Item) -> None:
@@ -274,10 +282,12 @@ def pytest_runtest_call(item: pytest.Item) -> Generator[None, None, None]:
 def pytest_runtest_makereport(
     item: pytest.Item, call: pytest.CallInfo[None]
 ) -> Generator[None, pytest.TestReport, pytest.TestReport]:
-    has_failed = call.excinfo and not call.excinfo.errisinstance(pytest.skip.Exception)
-    if call.excinfo and has_failed:
+    # pytest copies the result of a unittest.TestCase to `call` only during the yield.
+    excinfo = next(iter(getattr(item, "_excinfo", None) or ()), call.excinfo)
+    has_failed = excinfo and not excinfo.errisinstance(pytest.skip.Exception)
+    if excinfo and has_failed:
         for cluster in _open_clusters():
-            cluster.attach_timeline(call.excinfo.value)
+            cluster.attach_timeline(excinfo.value)
     report = yield
     lines = []
     if (search := item.stash.get(_SEARCH, None)) is not None:

@@ -119,6 +119,49 @@ def test_reports(pytester, monkeypatch):
         result.stdout.fnmatch_lines(lines)
 
 
+CLASSES = """
+import unittest, pytest
+
+pytestmark = pytest.mark.kv_seeds(3)
+
+class TestPlain:
+    def test_new_instance(self, kv_sim):
+        assert not vars(self)
+        self.seed = kv_sim.seed
+
+class TestUnit(unittest.TestCase):
+    @pytest.fixture(autouse=True)
+    def cluster(self, kv_sim):
+        self.seed = kv_sim.seed
+
+    def test_second_seed(self):
+        self.assertNotEqual(self.seed, 2)
+"""
+
+
+def test_methods_are_searched_like_functions(pytester):
+    result = run(pytester, CLASSES)
+    result.assert_outcomes(passed=1, failed=1)
+    result.stdout.fnmatch_lines(["E*The timeline of seed 2:", "Seed 2 failed*"])
+
+
+TIMED = """
+import pytest
+
+@pytest.mark.timeout(600)
+@pytest.mark.kv_seeds(3)
+def test_timed(kv_sim):
+    pass
+"""
+
+
+def test_each_run_has_its_own_timeout(pytester):
+    pytester.makeconftest("def pytest_timeout_set_timer(item): print('timer set')")
+    result = run(pytester, TIMED, "-s", "-p", "pytest_timeout")
+    result.assert_outcomes(passed=1)
+    assert result.stdout.str().count("timer set") == 4
+
+
 TRACES = """
 import sys, warnings
 from kvcluster import SimulatedCluster

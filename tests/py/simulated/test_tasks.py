@@ -1,8 +1,10 @@
 """Tests the tasks of a simulation, and the recipes in them."""
 
+import signal
 import socket
 import threading
 import time
+from functools import partial
 
 import pytest
 import redis
@@ -146,3 +148,67 @@ def test_client_applies_each_write_once_under_all_faults(kv_sim):
     assert sorted(count for task in tasks for count in task.result()) == list(range(1, 16))
     kv_sim.recover()
     kv_sim.assert_hashes_equal()
+
+
+def test_thread_from_the_cleanup_of_a_killed_task_does_not_run(kv_sim):
+    ran = threading.Event()
+
+    def work():
+        try:
+            time.sleep(5)
+        finally:
+            threading.Thread(target=ran.set).start()
+
+    task = kv_sim.spawn(work)
+    kv_sim.sleep(1)
+    task.kill()
+    assert not ran.wait(1)
+
+
+def test_restart_does_not_hide_an_error():
+    divisors = [1, 0]
+    with pytest.raises(ZeroDivisionError), SimulatedCluster(1) as cluster:
+        task = cluster.spawn(lambda: 1 / divisors.pop())
+        cluster.sleep(1)
+        task.restart()
+        assert task.result() == 1
+
+
+def test_function_whose_body_would_not_run_is_refused(kv_sim):
+    async def coroutine():
+        pass
+
+    for function in (coroutine, lambda: (yield)):
+        with pytest.raises(TypeError, match="plain function"):
+            kv_sim.spawn(function)
+
+
+def test_signal_handlers_and_alarms_of_a_task_have_no_effect(kv_sim):
+    before = signal.getsignal(signal.SIGINT)
+    assert kv_sim.spawn(signal.signal, signal.SIGINT, print).result() is signal.SIG_DFL
+    assert kv_sim.spawn(signal.alarm, 0).result() == 0
+    assert signal.getsignal(signal.SIGINT) is before
+
+
+def test_interrupt_ends_a_task_that_spins(monkeypatch):
+    def spin():
+        signal.pthread_kill(threading.main_thread().ident, signal.SIGUSR1)
+        while True:
+            pass
+
+    monkeypatch.setattr(scheduler, "STUCK_SECONDS", 3600)
+    handler = signal.signal(signal.SIGUSR1, signal.default_int_handler)
+    try:
+        with pytest.raises(KeyboardInterrupt), SimulatedCluster(1) as cluster:
+            cluster.spawn(spin).result()
+    finally:
+        signal.signal(signal.SIGUSR1, handler)
+
+
+def test_cluster_that_is_not_open_says_so():
+    with SimulatedCluster(1) as closed:
+        pass
+    for cluster in (closed, SimulatedCluster(1)):
+        for use in (cluster.wait_for_leader, partial(cluster.spawn, int)):
+            with pytest.raises(ValueError, match="is not open"):
+                use()

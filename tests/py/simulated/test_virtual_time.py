@@ -37,6 +37,7 @@ def test_all_clocks_follow_virtual_time(kv_sim):
     assert time.time() == pytest.approx(START + kv_sim.now, abs=1e-5)
     assert datetime.datetime.now(datetime.UTC).timestamp() == pytest.approx(time.time(), abs=1e-5)
     assert datetime.date.today().year == time.gmtime().tm_year == 2023
+    assert time.strftime("%Y") == time.ctime()[-4:] == "2023"
     assert kv_sim.client().time()[0] == int(time.time())
 
 
@@ -180,3 +181,36 @@ def test_client_that_outlives_a_cluster_reaches_the_next():
 def test_only_one_cluster_is_open(kv_sim):
     with pytest.raises(ValueError, match="while no other one is open"):
         SimulatedCluster().start()
+
+
+def test_cluster_starts_while_a_clock_is_mocked(monkeypatch):
+    monkeypatch.setattr(time, "monotonic", lambda: 5.0)
+    with SimulatedCluster(1) as cluster:
+        assert imported_monotonic() == pytest.approx(1000 + cluster.now)
+
+
+def test_threads_run_after_a_patch_that_outlasts_the_cluster():
+    start = threading.Thread.start
+    with SimulatedCluster(1):
+        leftover = threading.Thread.start
+    assert threading.Thread.start is start
+    ran = threading.Event()
+    leftover(threading.Thread(target=ran.set))
+    assert ran.wait(60)
+
+
+def test_rlock_of_an_older_thread_is_awaited_in_real_time():
+    lock, is_held, is_wanted = threading.RLock(), threading.Event(), threading.Event()
+
+    def hold():
+        with lock:
+            is_held.set()
+            is_wanted.wait()
+            time.sleep(0.2)
+
+    threading.Thread(target=hold).start()
+    is_held.wait()
+    with SimulatedCluster(1) as cluster:
+        is_wanted.set()
+        with lock:
+            assert cluster.now < 1

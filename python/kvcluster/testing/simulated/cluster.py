@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import inspect
 import random
 import re
 import sys
@@ -176,6 +177,7 @@ class SimulatedCluster(ClusterMembers):
         """Lets virtual time pass, as `time.sleep` does."""
         if seconds < 0:
             raise ValueError("a delay must not be negative")
+        self._check_open()
         self._scheduler.limit += seconds * 1e6 * (self._scheduler.group.number == 0)
         self._scheduler.wait(None, seconds)
 
@@ -187,6 +189,9 @@ class SimulatedCluster(ClusterMembers):
         Args:
             restartable: Lets a random fault kill the task, and call the function again later.
         """
+        if inspect.iscoroutinefunction(function) or inspect.isgeneratorfunction(function):
+            raise TypeError("a task must be a plain function, without `async` or `yield`")
+        self._check_open()
         self._scheduler.check_alive()
         group = self._scheduler.new_group(getattr(function, "__name__", "task").strip("<>"))
         task = Task(
@@ -271,6 +276,10 @@ class SimulatedCluster(ClusterMembers):
         Path(destination).mkdir(parents=True, exist_ok=True)
         (Path(destination) / "timeline.txt").write_text(self.timeline_text() + "\n")
 
+    def _check_open(self) -> None:
+        if SimulatedCluster.current is not self:
+            raise ValueError("the simulated cluster is not open: use a with statement")
+
     def _fault_count(self) -> int:
         return sum(action.name not in _NO_FAULTS for action in self._actions)
 
@@ -340,6 +349,7 @@ class SimulatedCluster(ClusterMembers):
             socket.on_news()
 
     def _progress(self, among: Iterable[int] | None = None) -> dict[int, Progress]:
+        self._check_open()
         nodes = self._active() if among is None else among
         return {node: Progress(*each) for node in nodes if (each := self._core.progress(node))}
 

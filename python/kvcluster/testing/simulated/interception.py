@@ -8,12 +8,15 @@ imported.
 from __future__ import annotations
 
 import _random
+import _signal  # type: ignore[import-not-found]
 import contextlib
 import datetime
 import gc
+import importlib.util
 import os
 import queue
 import random
+import re
 import select
 import signal
 import socket
@@ -105,6 +108,7 @@ def intercepting(scheduler: Scheduler, connections: Connections, seed: int) -> I
 
 
 os.register_at_fork(after_in_child=restore_builtins)
+os.register_at_fork(after_in_child=lambda: set_redirected(False))
 
 
 def _simulate_clocks(scheduler: Scheduler) -> None:
@@ -130,9 +134,9 @@ def _simulate_clocks(scheduler: Scheduler) -> None:
             original(seconds)  # It raises.
         scheduler.wait(None, seconds)
 
+    # A mock or freezegun may have replaced the names. A copy of the module has the same built-ins.
+    unpatched = importlib.util.module_from_spec(time.__spec__)
     clocks = {time.CLOCK_REALTIME: wall, time.CLOCK_MONOTONIC: monotonic}
-    # freezegun may have replaced the names.
-    frozen = vars(sys.modules.get("freezegun.api", sys))
     replacements: dict[str, Callable[..., Any]] = {
         "time": lambda _: wall(),
         "time_ns": lambda _: (WALL_ORIGIN_US + now_us()) * 1000,
@@ -143,11 +147,13 @@ def _simulate_clocks(scheduler: Scheduler) -> None:
         "clock_gettime": lambda real, clock: clocks[clock]() if clock in clocks else real(clock),
         "gmtime": lambda real, seconds=None: real(wall() if seconds is None else seconds),
         "localtime": lambda real, seconds=None: real(wall() if seconds is None else seconds),
+        "ctime": lambda real, seconds=None: real(wall() if seconds is None else seconds),
+        "strftime": lambda real, text, *at: real(text, *at or [time.localtime(wall())]),
         "sleep": sleep,
     }
     for name, replacement in replacements.items():
-        _simulate(frozen.get(f"real_{name}", getattr(time, name)), replacement)
-    date_time = frozen.get("real_datetime", datetime.datetime)
+        _simulate(getattr(unpatched, name), replacement)
+    date_time = getattr(sys.modules.get("freezegun.api"), "real_datetime", datetime.datetime)
     _simulate(date_time.now, lambda real, tz=None: real.__self__.fromtimestamp(wall(), tz))
     _simulate(date_time.today, lambda real: real.__self__.fromtimestamp(wall()))
     _simulate(
@@ -171,15 +177,23 @@ def _simulate_locks(scheduler: Scheduler) -> None:
             lock.release()
         return is_taken
 
+    def has_real_owner(lock: Any) -> bool:
+        """Whether a thread outside the simulation holds an RLock, as while it logs."""
+        if (owner := re.search(r"owner=(\d+)", repr(lock))) is None:
+            return False
+        real = [each.ident for each in threading.enumerate() if not scheduler.is_running(each)]
+        return int(owner[1]) in (0, *real)
+
     def acquire(original: Any, blocking: bool = True, timeout: float = -1) -> Any:
         if not blocking or timeout == 0:
             return original(blocking, timeout)
-        if original(False):
-            return True
-        if _caller(1) in _REAL_PACKAGES:
-            return original(True, timeout)
+        # `original` may be `__enter__`, which takes no arguments in Python 3.15.
         lock, seconds = original.__self__, None if timeout < 0 else timeout
-        return wait_and_take(lambda: original(False), lambda: is_free(lock), seconds)
+        if lock.acquire(False):
+            return True
+        if _caller(1) in _REAL_PACKAGES or has_real_owner(lock):
+            return original() if seconds is None else original(True, seconds)
+        return wait_and_take(lambda: lock.acquire(False), lambda: is_free(lock), seconds)
 
     def reacquire(original: Any, state: object) -> Any:
         """`Condition.wait` takes its lock back."""
@@ -213,9 +227,14 @@ def _simulate_threads(scheduler: Scheduler, replace: Callable[[object, str, obje
         finally:
             set_redirected(was_redirected)
 
+    def is_simulated() -> bool:
+        """A monkeypatch that ends after the simulation puts `start` back in place."""
+        set_redirected(is_redirected := set_redirected(False))
+        return is_redirected and scheduler.has_turn
+
     def start(thread: threading.Thread) -> None:
         target = getattr(getattr(thread, "_target", None), "__module__", None) or ""
-        if scheduler.has_turn and not {_caller(1), target.partition(".")[0]} & _REAL_PACKAGES:
+        if is_simulated() and not {_caller(1), target.partition(".")[0]} & _REAL_PACKAGES:
             scheduler.start(thread)
         else:
             outside(real_start, thread)
@@ -229,6 +248,13 @@ def _simulate_threads(scheduler: Scheduler, replace: Callable[[object, str, obje
 
     replace(threading.Thread, "start", start)
     replace(threading.Thread, "join", join)
+
+    def skip_in_task(original: _Original, *args: Any) -> Any:
+        """A task stands for a process, so it may set handlers and alarms. No signal reaches it."""
+        return original(*args) if threading.current_thread() is threading.main_thread() else 0
+
+    _simulate(_signal.signal, skip_in_task)
+    _simulate(_signal.alarm, skip_in_task)
 
 
 class _Poll:

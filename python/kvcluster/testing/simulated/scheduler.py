@@ -14,10 +14,13 @@ import math
 import random
 import signal
 import sys
+import sysconfig
 import threading
 import traceback
 from collections.abc import Callable
 from dataclasses import dataclass, field
+
+import redis
 
 from kvcluster._core.sim import ScriptedCluster, set_redirected
 from kvcluster.testing.simulated.errors import SimulationError
@@ -29,6 +32,8 @@ STUCK_SIGNAL = signal.SIGURG  # It interrupts the main thread, and is ignored by
 _INTERACTIVE = {"bdb", "pydevd", "debugpy", "ipykernel", "IPython", "code", "_pyrepl"}
 # A killed thread that has caught this many `Killed` would never end.
 _MAX_KILLS = 100
+# Real seconds for which Ctrl-C waits for the running thread.
+_INTERRUPT_SECONDS = 1.0
 _thread_start, _thread_join = threading.Thread.start, threading.Thread.join
 
 
@@ -140,9 +145,10 @@ class Scheduler:
 
     def start(self, thread: threading.Thread, group: ThreadGroup | None = None) -> None:
         """Starts a thread. By default, a task owns the threads that it starts."""
+        kills = self._current.kills if group is None else 0
         if group is None:
             group = self.new_group("thread") if self._current is self._main else self.group
-        me = _Thread(thread, group, self.after(self._random.uniform(0, 0.0002)))
+        me = _Thread(thread, group, self.after(self._random.uniform(0, 0.0002)), kills=kills)
         me.turn.acquire()
         run = thread.run
 
@@ -232,14 +238,14 @@ class Scheduler:
             self._await_turn(me)
         except BaseException:  # A signal, such as Ctrl-C, has reached the main thread.
             self.failure = self.failure or SimulationError("the simulation was interrupted")
-            self._await_turn(me)
+            self._await_turn(me, _INTERRUPT_SECONDS)
             raise
         finally:
             set_redirected(was_redirected)
 
-    def _await_turn(self, me: _Thread) -> None:
+    def _await_turn(self, me: _Thread, seconds: float | None = None) -> None:
         progress = self._waits, self.now()
-        while not me.turn.acquire(timeout=STUCK_SECONDS):
+        while not me.turn.acquire(timeout=seconds or STUCK_SECONDS):
             if progress == (progress := (self._waits, self.now())) and self._report_stuck(me):
                 return
         # Python's cleanup after a thread must not run beside the next one.
@@ -254,7 +260,7 @@ class Scheduler:
         packages = {each.f_globals.get("__name__", "").partition(".")[0] for each, _ in callers}
         if not packages or packages & _INTERACTIVE or self._main not in (me, stuck):
             return False
-        self.failure = SimulationError(
+        self.failure = self.failure or SimulationError(
             f"{stuck.group.name} has run for {STUCK_SECONDS:g} real seconds without a simulated "
             "wait, so no other thread can run. Use kv_cluster for threads that wait for each other "
             f"through real I/O. It is here:\n{''.join(traceback.format_stack(frame, 5))}"
@@ -281,7 +287,10 @@ class Scheduler:
         return "\n".join(lines)
 
 
-_LIBRARY_PATHS = (sys.prefix, sys.base_prefix, __file__.partition("/testing/simulated/")[0], "<")
+_LIBRARY_PATHS = (
+    *map(sysconfig.get_path, ("stdlib", "purelib", "scripts")),
+    *(*redis.__path__, __file__.partition("/testing/simulated/")[0], "<"),
+)
 
 
 def _can_run(thread: _Thread, now: int) -> bool:

@@ -1,7 +1,7 @@
 """Runs a test with many seeds, and reduces the faults of the first one that fails.
 
 The runs of the search are not reported. pytest then runs the test once more as usual, with the
-failing seed or the last one. Every run has new fixtures.
+failing seed or the last one. Every run has new fixtures and its own timeout.
 """
 
 from __future__ import annotations
@@ -66,6 +66,15 @@ class Search:
             self.fault_counts.append(self.run.cluster._fault_count())
         self.run = Run(self.run.seed)
 
+    def run_unreported(self) -> bool:
+        """Implements `pytest_runtest_protocol` for a run of the search."""
+        # With its parent as the next item, only the test's own fixtures end.
+        runtestprotocol(self.item, log=False, nextitem=self.item.parent)  # type: ignore[arg-type]
+        self.item._report_sections.clear()
+        if vars(self.item).pop("_instance", None) is not None:  # A method gets a new `self`.
+            vars(self.item)["_obj"] = None
+        return True
+
     def conclude(self) -> str | None:
         """Summarizes a search in which all seeds have passed. Warns if no random fault fired."""
         if not self.run.is_reported or self.run.cluster is None or self.failed is not None:
@@ -117,9 +126,7 @@ class Search:
 
     def _try(self, seed: int, only: list[str] | None = None) -> Run:
         self.run = Run(seed, only, is_reported=False)
-        # With its parent as the next item, only the test's own fixtures end.
-        runtestprotocol(self.item, log=False, nextitem=self.item.parent)  # type: ignore[arg-type]
-        self.item._report_sections.clear()
+        self.item.config.hook.pytest_runtest_protocol(item=self.item, nextitem=self.item.parent)
         return self.run
 
     def _reduce(self) -> None:

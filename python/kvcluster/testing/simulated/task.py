@@ -49,7 +49,8 @@ class Task(Generic[T]):
         """
         if not self.done and not self._scheduler.wait(lambda: self.done, timeout):
             raise TimeoutError(f"{self.name} still runs after {timeout:g} virtual seconds")
-        self.unseen_error = None
+        if self.unseen_error is self._error:
+            self.unseen_error = None
         if self._error is not None:
             raise self._error
         return self._value
@@ -108,7 +109,7 @@ class Task(Generic[T]):
         except BaseException as raised:  # This includes the outcomes of pytest.
             error = raised
         self._scheduler.check_alive()  # The function may have caught `Killed`.
-        self._error = self.unseen_error = error
+        self._error, self.unseen_error = error, self.unseen_error or error
         self.done = True
         if error is None:
             self._value = value
