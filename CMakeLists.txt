@@ -40,7 +40,7 @@ enable_testing()
 
 # A layer may depend only on layers listed before it. See docs/internals/architecture.md.
 foreach(layer IN ITEMS base raft kv script replica wire migrate net settings storage node frontend server kvstore client
-                      testing/disk testing/check testing/sim testing/campaign testing/faults)
+                      proxy kvproxy testing/disk testing/check testing/sim testing/campaign testing/faults)
   add_subdirectory(cpp/${layer})
 endforeach()
 

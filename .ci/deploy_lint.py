@@ -17,7 +17,8 @@ from typing import Any
 
 ROOT = Path(__file__).resolve().parents[1]
 DEPLOY = ROOT / "deploy"
-UNIT = DEPLOY / "systemd" / "kvstore.service"
+UNITS = DEPLOY / "systemd"
+SANDBOXED_UNITS = ("kvstore.service", "kvcluster-proxy.service")
 # Exposure level of systemd-analyze, from 0 (fully sandboxed) to 100 (unrestricted).
 MAX_EXPOSURE = 20
 
@@ -53,13 +54,16 @@ def check_units() -> bool:
     """Checks the units, with their program replaced by one that exists on any machine."""
     with tempfile.TemporaryDirectory() as folder:
         units = []
-        for unit in sorted([*UNIT.parent.glob("*.service"), *UNIT.parent.glob("*.timer")]):
+        for unit in sorted([*UNITS.glob("*.service"), *UNITS.glob("*.timer")]):
             units.append(Path(folder) / unit.name)
             units[-1].write_text(re.sub(r"(?m)^(Exec\w+=)\S+", r"\1/bin/true", unit.read_text()))
         analyze = ("systemd-analyze", "--no-pager")
         verified = run(*analyze, "verify", "--man=no", *units)
         offline = ("--offline=true", f"--threshold={MAX_EXPOSURE}")
-        return run(*analyze, "security", *offline, Path(folder) / UNIT.name) and verified
+        sandboxed = [
+            run(*analyze, "security", *offline, Path(folder) / name) for name in SANDBOXED_UNITS
+        ]
+        return all(sandboxed) and verified
 
 
 def expressions(dashboard: dict[str, Any]) -> Iterator[str]:

@@ -19,7 +19,7 @@ from hardening import audit
 
 ROOT = Path(__file__).resolve().parents[1]
 DEPLOY = ROOT / "deploy"
-PROGRAMS = ("kvstore", "kv_client")
+PROGRAMS = ("kvstore", "kv_client", "kv_proxy")
 DOCUMENTS = (
     *(ROOT / name for name in ("CHANGELOG.md", "LICENSE", "SECURITY.md", "licenses")),
     ROOT / "docs",

@@ -24,6 +24,7 @@ def write_image(docker: Docker, tag: str, archive: Path, *options: str) -> None:
     docker("rmi", "--no-prune", tag)
     docker("load", "--input", archive)
     docker("run", "--rm", "--network=none", tag, "kvstore", "--version")
+    docker("run", "--rm", "--network=none", tag, "kv_proxy", "--help")
     archive.chmod(0o644)
 
 

@@ -12,7 +12,6 @@ kv_layer(server
     export/redis_watcher.cpp
     file_watcher.cpp
     http_endpoints.cpp
-    http_server.cpp
     logging/unreachable_log.cpp
     logging/crash_reporter.cpp
     logging/heartbeat_log.cpp

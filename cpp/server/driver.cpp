@@ -199,10 +199,10 @@ Status Driver::listen_for_http() {
   if (!options_.http_port) return {};
   net::ClientTlsOptions tls;
   if (certificates_) {
-    tls = {certificates_->add_handshakes(HttpServer::kHandshakeOptions),
+    tls = {certificates_->add_handshakes(net::HttpServer::kHandshakeOptions),
            options_.tls == settings::TlsUse::kRequired};
   }
-  auto http = HttpServer::open(
+  auto http = net::HttpServer::open(
       http_io_, http_flush_queue_, {options_.host, *options_.http_port},
       [this](BytesView path) { return serve_endpoint(path, clients_.parts()); }, tls);
   if (!http) return std::unexpected(std::move(http).error());

@@ -17,12 +17,12 @@
 #include "frontend/clients/clients.hpp"
 #include "frontend/local_node.hpp"
 #include "net/flush_queue.hpp"
+#include "net/http_server.hpp"
 #include "net/listener.hpp"
 #include "net/peer_tls.hpp"
 #include "node/election_log.hpp"
 #include "node/node.hpp"
 #include "server/certificates.hpp"
-#include "server/http_server.hpp"
 #include "server/logging/node_log.hpp"
 #include "server/membership.hpp"
 #include "server/workers.hpp"
@@ -136,7 +136,7 @@ class Driver final : public frontend::LocalNode, node::Machine, node::Observer {
 
   std::unique_ptr<net::Listener> client_listener_;  // null once the node is stopping
   std::unique_ptr<net::Listener> peer_listener_;    // null without --peer-port
-  std::unique_ptr<HttpServer> http_;
+  std::unique_ptr<net::HttpServer> http_;
   std::uint16_t client_port_ = 0;
   std::uint16_t peer_port_ = 0;
   std::uint16_t http_port_ = 0;

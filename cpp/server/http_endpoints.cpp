@@ -8,7 +8,7 @@
 
 namespace kvcluster::server {
 
-HttpResponse serve_endpoint(BytesView path, const frontend::Parts& parts) {
+net::HttpResponse serve_endpoint(BytesView path, const frontend::Parts& parts) {
   if (path == "/") return {.content_type = "text/html; charset=utf-8", .body = kStatusPage};
   if (path == "/healthz") return {.body = "ok\n"};
   if (path == "/readyz") {

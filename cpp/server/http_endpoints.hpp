@@ -3,7 +3,7 @@
 
 #include "base/bytes.hpp"
 #include "frontend/handler/parts.hpp"
-#include "server/http_server.hpp"
+#include "net/http_server.hpp"
 
 namespace kvcluster::server {
 
@@ -11,6 +11,6 @@ namespace kvcluster::server {
 // /healthz  200 while the node runs
 // /readyz   200 if the node is serving and knows the leader, otherwise 503 with the reason
 // /status   JSON
-[[nodiscard]] HttpResponse serve_endpoint(BytesView path, const frontend::Parts& parts);
+[[nodiscard]] net::HttpResponse serve_endpoint(BytesView path, const frontend::Parts& parts);
 
 }  // namespace kvcluster::server

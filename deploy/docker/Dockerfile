@@ -1,5 +1,5 @@
-# An image that starts like Redis's. It also contains kvstore, kv_client, kvcluster, redis-cli and
-# HAProxy. Build it from the root of the source tree. With Podman, add --format docker for the
+# An image that starts like Redis's. It also contains kvstore, kv_client, kv_proxy, kvcluster and
+# redis-cli. Build it from the root of the source tree. With Podman, add --format docker for the
 # health check.
 #   docker build -f deploy/docker/Dockerfile -t localhost/kvcluster:0.7.0 .
 # `--target remote` adds the libraries for backups in S3 and GCS.
@@ -15,7 +15,7 @@ RUN groupadd --gid 999 redis \
  && useradd --system --non-unique --uid 999 --gid 999 --shell /usr/sbin/nologin valkey \
  && apt-get update \
  && apt-get upgrade -y \
- && apt-get install -y --no-install-recommends ca-certificates haproxy python3 redis-tools \
+ && apt-get install -y --no-install-recommends ca-certificates python3 redis-tools \
  && apt-get clean \
  && find /usr/share/doc ! -type d ! -name copyright -delete \
  && rm -rf /var/lib/apt/lists/* /var/cache/debconf/*-old /usr/share/info/* /usr/share/locale/* \

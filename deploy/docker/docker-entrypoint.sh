@@ -15,6 +15,8 @@ fi
 # The image starts as root only so that redis-server can take over /data.
 case "$(id -u) $program ${2-}" in
   "0 kvcluster redis-server") ;;
-  "0 kvstore "* | "0 kvcluster "*) set -- setpriv --reuid=redis --regid=redis --clear-groups "$@" ;;
+  "0 kvstore "* | "0 kv_proxy "* | "0 kvcluster "*)
+    set -- setpriv --reuid=redis --regid=redis --clear-groups "$@"
+    ;;
 esac
 exec "$@"

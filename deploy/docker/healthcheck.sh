@@ -1,10 +1,16 @@
 #!/bin/bash
 # Succeeds if the node in this container is alive and belongs to a cluster. It needs no leader.
 
-# A proxy is healthy once it listens, which HAProxy does before it starts its second process.
-if [[ $(tr '\0' ' ' </proc/1/cmdline) =~ ^[^\ ]*/haproxy\ |kvcluster\ proxy ]]; then
-  [[ $(pidof haproxy) == *" "* ]] && exit 0
-  echo "The proxy is starting. Its log says what it waits for"
+# A proxy is healthy once it listens. A test connection would count as a client.
+if [[ $(tr '\0' ' ' </proc/1/cmdline) =~ kv_proxy\ |kvcluster\ proxy ]]; then
+  port=6379
+  if pid=$(pidof -s kv_proxy); then
+    listen='.* --listen[ =]([^ :]*:|[^ ]*]:)?([0-9]+) '
+    [[ $(tr '\0' ' ' <"/proc/$pid/cmdline") =~ $listen ]] && port=$((10#${BASH_REMATCH[2]}))
+    # These files have hexadecimal ports, and 0A is the state of a listening socket.
+    grep -qs ":$(printf %04X "$port") 0*:0000 0A " /proc/net/tcp /proc/net/tcp6 && exit 0
+  fi
+  echo "The proxy does not listen yet. See its log"
   exit 1
 fi
 

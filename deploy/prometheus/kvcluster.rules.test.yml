@@ -323,7 +323,54 @@ tests:
         eval_time: 2m
         exp_samples: [{labels: '{instance="a"}', value: 1}]
 
-  - name: a proxy without a node alerts, even if it still uses a dead one, but an election does not
+  - name: a proxy alerts if it has no node or misses one, but not briefly or for another cluster
+    interval: 1m
+    input_series:
+      - series: kvcluster_ready{job="kvcluster", instance="a"}
+        values: 1x5
+      - series: kvcluster_ready{job="kvcluster", instance="b"}
+        values: 1x5
+      - series: kvcluster_ready{job="kvcluster", instance="c"}
+        values: 0+0x5
+      - series: kvcluster_proxy_usable_nodes{job="kvcluster-proxy", instance="p"}
+        values: 0+0x5
+      - series: kvcluster_proxy_usable_nodes{job="kvcluster-proxy", instance="q"}
+        values: 1x5
+      - series: kvcluster_proxy_usable_nodes{job="kvcluster-proxy", instance="r"}
+        values: 2 2 1 0 2 2
+      - series: kvcluster_proxy_usable_nodes{job="kvcluster-proxy", instance="s"}
+        values: 2x5
+      - series: kvcluster_proxy_usable_nodes{job="other-proxy", instance="t"}
+        values: 0+0x5
+    promql_expr_test:
+      - expr: sum by (alertname, instance) (ALERTS{alertname=~".*Proxy.*", alertstate="firing"})
+        eval_time: 3m
+        exp_samples:
+          - {labels: '{alertname="KvclusterProxyHasNoNode", instance="p"}', value: 1}
+          - {labels: '{alertname="KvclusterProxyMissesNodes", instance="q"}', value: 1}
+
+  - name: proxies of both versions alert side by side, and an alert outlasts a proxy's upgrade
+    interval: 1m
+    input_series:
+      - series: kvcluster_proxy_usable_nodes{job="kvcluster-proxy", instance="new"}
+        values: 0+0x5
+      - series: >-
+          haproxy_backend_active_servers{job="kvcluster-proxy", instance="old", proxy="ready"}
+        values: 0+0x5
+      - series: >-
+          haproxy_backend_active_servers{job="kvcluster-proxy", instance="both", proxy="ready"}
+        values: 0 0 0 0
+      - series: kvcluster_proxy_usable_nodes{job="kvcluster-proxy", instance="both"}
+        values: _ _ _ 0 0 0
+    promql_expr_test:
+      - expr: sum by (alertname, instance) (ALERTS{alertname=~".*Proxy.*", alertstate="firing"})
+        eval_time: 3m
+        exp_samples:
+          - {labels: '{alertname="KvclusterProxyHasNoNode", instance="new"}', value: 1}
+          - {labels: '{alertname="KvclusterProxyHasNoNode", instance="old"}', value: 1}
+          - {labels: '{alertname="KvclusterProxyHasNoNode", instance="both"}', value: 1}
+
+  - name: a 0.7.0 proxy without a node alerts, even if it uses a dead one, but not in an election
     interval: 1m
     input_series:
       - series: kvcluster_ready{job="kvcluster", instance="a"}
@@ -353,7 +400,7 @@ tests:
           - {labels: '{alertname="KvclusterProxyHasNoNode", instance="p"}', value: 1}
           - {labels: '{alertname="KvclusterProxyHasNoNode", instance="q"}', value: 1}
 
-  - name: a proxy alerts if it uses or sees fewer nodes than are ready, but not while it catches up
+  - name: a 0.7.0 proxy alerts if it uses or sees too few nodes, but not while it catches up
     interval: 1m
     input_series:
       - series: kvcluster_ready{job="kvcluster", instance="a"}

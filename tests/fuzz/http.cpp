@@ -2,18 +2,18 @@
 // must receive only valid paths.
 #include "base/check.hpp"
 #include "fuzz/fuzz_input.hpp"
-#include "server/http_server.hpp"
+#include "net/http_server.hpp"
 
 namespace kvcluster::server {
 namespace {
 
 void run(fuzz::FuzzInput input) {
   const BytesView request = input.rest();
-  const Bytes response = handle_http_request(request, [](BytesView path) {
+  const Bytes response = net::handle_http_request(request, [](BytesView path) {
     KV_CHECK(path.starts_with('/'), "path must start with '/'");
     KV_CHECK(path.find_first_of("? \t\r\n") == BytesView::npos,
              "path must not contain a query or whitespace");
-    return HttpResponse{.body = Bytes(path)};
+    return net::HttpResponse{.body = Bytes(path)};
   });
   KV_CHECK(response.starts_with("HTTP/1.1 "), "response must start with a status line");
   KV_CHECK(response.find("\r\n\r\n") != Bytes::npos, "response headers must be terminated");

@@ -85,7 +85,7 @@ service:
   port: 6379
   annotations: {}
 
-# HAProxy on each Linux host, behind the Service. Without it, clients hang if a member's host dies.
+# A proxy on each Linux host, behind the Service. Without it, clients hang if a member's host dies.
 # A host without a ready proxy cannot reach the Service, so the members' placement does not apply.
 proxy:
   enabled: false

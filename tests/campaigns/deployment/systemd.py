@@ -1,7 +1,7 @@
 """Follows docs/runbooks/secured-setup.md and docs/installation.md on three systemd containers.
 
 Two hosts install the Debian package and one installs the tarball. Three other hosts install the
-last release in the same way, and follow docs/runbooks/upgrades.md. The proxy's unit comes from
+last release in the same way, and follow docs/runbooks/upgrades.md. The proxy's settings come from
 docs/guides/three-hosts.md.
 """
 
@@ -23,7 +23,7 @@ HOST_IMAGE = "localhost/systemd-host"
 # Docker mounts the container's cgroups read-only, and systemd must write to them.
 DOCKERFILE = f"""
 {WHEEL_DOCKERFILE}
-RUN apt-get update && apt-get install -y --no-install-recommends haproxy redis-tools systemd
+RUN apt-get update && apt-get install -y --no-install-recommends redis-tools systemd
 ENV container=docker
 STOPSIGNAL SIGRTMIN+3
 CMD umount -R /sys/fs/cgroup && mount -t cgroup2 none /sys/fs/cgroup && exec /lib/systemd/systemd
@@ -178,15 +178,16 @@ def archive_unit_survives_a_crash(host: Host) -> None:
 
 def proxy_unit_serves_after_a_crash_and_a_reboot(host: Host) -> None:
     guide = Guide("docs/guides/three-hosts.md")
-    install, unit, start = (guide.block("With systemd", step) for step in (2, 3, 4))
+    settings, start = (guide.block("With systemd", step) for step in (3, 4))
     files = "--cacert $KVCLUSTER_CACERT --cert $KVCLUSTER_CERT --key $KVCLUSTER_KEY"
     read = f"REDISCLI_AUTH=$(cat $KVCLUSTER_PASSWORD_FILE) redis-cli --tls {files} get greeting"
 
     def wait_for_proxy() -> None:
         wait_until(lambda: host.client(f"{read} || true") == "hello", what="the proxy", timeout=60)
 
-    host(f"cat >/etc/systemd/system/kvcluster-proxy.service <<'END'\n{unit}\nEND")
-    host(f"{install}\n{start}".replace("sudo ", ""))
+    assert host("systemctl is-enabled kvcluster-proxy || true") == "disabled"
+    host(f"cat >/etc/kvcluster/proxy.env <<'END'\n{settings}\nEND")
+    host(start.replace("sudo ", ""))
     wait_for_proxy()
     host("systemctl kill --signal=KILL kvcluster-proxy")
     wait_for_proxy()
@@ -194,7 +195,7 @@ def proxy_unit_serves_after_a_crash_and_a_reboot(host: Host) -> None:
     wait_for_proxy()
     host("systemctl disable --now kvcluster-proxy")
     assert host("systemctl show --value --property=Result kvcluster-proxy") == "success"
-    host("rm /etc/systemd/system/kvcluster-proxy.service")
+    host("rm /etc/kvcluster/proxy.env")
 
 
 def node_stops_cleanly(host: Host) -> None:

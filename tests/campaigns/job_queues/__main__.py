@@ -69,7 +69,7 @@ def main(
     balancer: Annotated[
         bool,
         typer.Option(
-            help="Keep the workers on one node with HAProxy, and compare with a restart of Redis."
+            help="Keep the workers on one node with the proxy, and compare with a restart of Redis."
         ),
     ] = False,
     packet_loss: Annotated[

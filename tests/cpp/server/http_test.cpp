@@ -23,8 +23,8 @@ namespace {
 bool contains(BytesView text, BytesView part) { return text.find(part) != BytesView::npos; }
 
 Bytes respond(BytesView request) {
-  return handle_http_request(request, [](BytesView path) {
-    return HttpResponse{.status = path == "/known" ? 200 : 404, .body = Bytes(path)};
+  return net::handle_http_request(request, [](BytesView path) {
+    return net::HttpResponse{.status = path == "/known" ? 200 : 404, .body = Bytes(path)};
   });
 }
 
@@ -68,7 +68,7 @@ TEST(Http, RejectsMalformedRequests) {
 
 class HttpEndpointsTest : public ::testing::Test {
  protected:
-  HttpResponse get(BytesView path) const { return serve_endpoint(path, parts); }
+  net::HttpResponse get(BytesView path) const { return serve_endpoint(path, parts); }
 
   frontend::FakeNodeView view;
   frontend::Parts parts{view, frontend::kPartsCallbacks};
@@ -82,7 +82,7 @@ TEST_F(HttpEndpointsTest, HealthyWhileBootstrapping) {
 TEST_F(HttpEndpointsTest, ReadyRequiresServingAndLeader) {
   EXPECT_EQ(get("/readyz").status, 200);
   view.set_leader(0);
-  const HttpResponse leaderless = get("/readyz");
+  const net::HttpResponse leaderless = get("/readyz");
   EXPECT_EQ(leaderless.status, 503);
   EXPECT_EQ(leaderless.body, "no leader: the others cannot be reached\n");
   view.set_leader(1);
@@ -137,7 +137,7 @@ TEST_F(HttpEndpointsTest, OnlyLeaderExportsMatchIndex) {
 TEST_F(HttpEndpointsTest, StatusIsJson) {
   view.node_status.storage.sync_time = std::chrono::milliseconds(3);
   view.node_status.pending_requests = 4;
-  const HttpResponse response = get("/status");
+  const net::HttpResponse response = get("/status");
   EXPECT_EQ(response.content_type, "application/json");
   const auto json = nlohmann::json::parse(response.body);
   EXPECT_EQ(json["id"], 1);
@@ -151,7 +151,7 @@ TEST_F(HttpEndpointsTest, StatusIsJson) {
 }
 
 TEST_F(HttpEndpointsTest, NotFoundListsEndpoints) {
-  const HttpResponse response = get("/missing");
+  const net::HttpResponse response = get("/missing");
   EXPECT_EQ(response.status, 404);
   EXPECT_TRUE(contains(response.body, "/metrics"));
 }
@@ -160,8 +160,8 @@ TEST_F(HttpEndpointsTest, NotFoundListsEndpoints) {
 class HttpServerTest : public ::testing::Test {
  protected:
   HttpServerTest() {
-    auto opened = HttpServer::open(io, flush_queue, {"127.0.0.1", 0}, [](BytesView path) {
-      return HttpResponse{.body = "you asked for " + Bytes(path)};
+    auto opened = net::HttpServer::open(io, flush_queue, {"127.0.0.1", 0}, [](BytesView path) {
+      return net::HttpResponse{.body = "you asked for " + Bytes(path)};
     });
     EXPECT_TRUE(opened);
     server = std::move(*opened);
@@ -195,7 +195,7 @@ class HttpServerTest : public ::testing::Test {
   net::IdleClock idle_clock;
   asio::io_context io;
   net::FlushQueue flush_queue;
-  std::unique_ptr<HttpServer> server;
+  std::unique_ptr<net::HttpServer> server;
 };
 
 TEST_F(HttpServerTest, RespondsAndCloses) {
@@ -226,8 +226,8 @@ TEST_F(HttpServerTest, StalledRequestsDoNotBlockOthers) {
 }
 
 TEST_F(HttpServerTest, PortInUse) {
-  const auto second = HttpServer::open(io, flush_queue, {"127.0.0.1", server->port()},
-                                       [](BytesView) { return HttpResponse{}; });
+  const auto second = net::HttpServer::open(io, flush_queue, {"127.0.0.1", server->port()},
+                                            [](BytesView) { return net::HttpResponse{}; });
   ASSERT_FALSE(second);
   EXPECT_EQ(second.error().code, ErrorCode::kBusy);
 }

@@ -23,7 +23,7 @@ class Balancer:
         self._nodes = {host: node for node, host in store.hosts.items()}
         run("ip", "link", "set", "lo", "up")
         stack.enter_context(Process(*self._command(), group=True))
-        self.current_node()  # The first connection selects the node for all later ones.
+        self.current_node()  # Waits until the proxy serves.
 
     def current_node(self) -> int:
         """Returns the node that receives new connections."""

@@ -1,28 +1,31 @@
-"""Tests `kvcluster proxy` with a real HAProxy. The campaigns add dead hosts and real libraries."""
+"""Tests the proxy with fake nodes. The campaigns add dead hosts and real libraries."""
 
 import os
+import random
 import re
-import shutil
+import select
 import signal
 import socket
+import struct
 import subprocess
 import sys
 import time
-import urllib.request
 from collections.abc import Iterator
-from contextlib import ExitStack
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, suppress
 from pathlib import Path
 
 import pytest
 import redis
 
-from kvcluster.admin import proxy
-from kvcluster.cli import proxy as cli_proxy
+from kvcluster.native.binaries import find_binary
 from kvcluster.testing.waiting import wait_until
 from tests.py.support.clusters import StartCluster
-from tests.py.support.fake_nodes import FakeDns, FakeNode
-from tests.py.support.processes import HANG_SECONDS, kvcluster
-from tests.py.support.proxy_rig import Rig, backend, node_of, with_dns
+from tests.py.support.fake_nodes import FakeNode
+from tests.py.support.processes import HANG_SECONDS
+from tests.py.support.proxy_rig import Proxy, Rig, node_of, options_for
+
+COMMAND = sys.executable, "-m", "kvcluster", "proxy"
 
 
 @pytest.fixture
@@ -31,295 +34,299 @@ def rig(tmp_path: Path) -> Iterator[Rig]:
         yield Rig(stack, tmp_path)
 
 
+def run(*command: str | Path) -> subprocess.CompletedProcess[str]:
+    return subprocess.run(command, capture_output=True, text=True, timeout=HANG_SECONDS)
+
+
 def test_node_loses_its_clients_only_while_another_is_ready(rig: Rig) -> None:
-    port = rig.start_proxy()
-    clients = rig.client_of_each_node(port)
+    proxy = rig.start_on(rig.nodes[0])
+    clients = [proxy.connect() for _ in range(30)]
+    assert set(map(node_of, clients)) == {0}
     for node in rig.nodes:
         node.is_ready = False
     rig.wait_for_checks()
-    assert list(map(node_of, clients)) == [0, 1, 2]
+    assert (node_of(clients[0]), node_of(clients[-1])) == (0, 0)
+    assert (proxy.get("/readyz")[0], proxy.get("/livez")[0]) == (503, 200)
 
-    rig.nodes[1].is_ready = rig.nodes[2].is_ready = True
-    wait_until(lambda: node_of(clients[0]) is None, "the close")
-    assert list(map(node_of, clients)) == [None, 1, 2]
-
-    # A later election must not send clients to the node that has already failed.
-    rig.nodes[1].is_ready = rig.nodes[2].is_ready = False
-    rig.wait_for_checks()
-    assert {node_of(rig.connect(port, source)) for source in range(100, 140)} == {1, 2}
-
-
-def test_client_address_stays_on_one_node(rig: Rig) -> None:
-    port = rig.start_proxy()
-    burst = [rig.connect(port) for _ in range(30)]
-    [first] = set(map(node_of, burst))
-    assert first is not None
-    rig.nodes[first].is_ready = False
-    wait_until(lambda: node_of(burst[0]) is None, "the close")
-    [second] = set(map(node_of, [rig.connect(port) for _ in range(30)]))
-    assert second not in (first, None)
-
-    rig.nodes[first].is_ready = True
-    sources = iter(range(2, 255))
-    wait_until(
-        lambda: node_of(rig.connect(port, next(sources))) == first, "its return", interval=0.3
-    )
-    assert node_of(rig.connect(port)) == second
+    rig.nodes[1].is_ready = True
+    proxy.wait_for_metric("closed_connections_total", 30)
+    assert set(map(node_of, clients)) == {None}
+    rig.nodes[0].is_ready = True
+    proxy.wait_for_metric("usable_nodes", 2)
+    assert {node_of(proxy.connect()) for _ in range(30)} == {1}
+    assert (proxy.metric("moves_total"), proxy.get("/readyz")[0]) == (1, 200)
 
 
-def test_write_for_a_silent_node_moves_on_within_half_a_second(rig: Rig) -> None:
-    """After a longer delay, its client may have sent newer writes on another connection."""
-    port, healthy = rig.reserve_port(), rig.nodes[0]
-    # The kernel ignores further connection requests while the only place in the queue is taken.
+def test_stopping_node_still_answers_its_clients(rig: Rig) -> None:
+    proxy = rig.start_on(rig.nodes[0])
+    client = proxy.connect()
+    assert node_of(client) == 0
+    rig.nodes[0].stop_listening()
+    assert node_of(proxy.connect()) in (1, 2)
+    assert node_of(client) == 0
+    wait_until(lambda: node_of(client) is None, "the end of the grace period")
+
+
+def test_proxies_choose_different_nodes(rig: Rig) -> None:
+    first = node_of(rig.start().connect())
+    assert any(node_of(rig.start().connect()) not in (first, None) for _ in range(30))
+
+
+def test_silent_node_is_skipped_and_an_abandoned_write_is_dropped(rig: Rig) -> None:
+    healthy, checked = rig.nodes[:2]
     silent = rig.stack.enter_context(socket.create_server(("127.0.0.1", 0), backlog=0))
-    rig.stack.enter_context(socket.create_connection(silent.getsockname()))
-    backends = [
-        proxy.Backend("127.0.0.1", healthy.port, healthy.http_port),
-        proxy.Backend("127.0.0.1", silent.getsockname()[1], rig.nodes[1].http_port),
-    ]
-    text = proxy.configuration(backends, ("127.0.0.1", port))
-    # A busy machine would distort a measurement of the delay.
-    assert int(re.findall(r"timeout connect (\d+)ms", text.partition("defaults")[0])[-1]) < 500
-    rig.start_configuration(text, port)
-    clients = [rig.connect(port, source) for source in range(1, 41)]
-    assert set(map(node_of, clients)) == {healthy.number}
-
-
-def test_proxies_choose_different_nodes_for_the_same_address(rig: Rig) -> None:
-    chosen: set[int | None] = set()
-    for _ in range(30):
-        chosen.add(node_of(rig.connect(rig.start_proxy())))
-        if len(chosen) > 1:
-            break
-    assert len(chosen - {None}) > 1
+    healthy.is_ready = False
+    ports = (healthy.port, healthy.http_port), (silent.getsockname()[1], checked.http_port)
+    proxy = rig.start(*options_for(*ports))
+    # The proxy's first check takes the only place in the queue, so the kernel ignores the others.
+    proxy.wait_for_line(f"using node 127.0.0.1:{ports[1][0]}")
+    with proxy.connect() as impatient:
+        impatient.sendall(b"late")
+    assert node_of(proxy.connect()) == healthy.number
+    proxy.wait_for_metric("connections", 1)
+    assert healthy.received == b"?"
 
 
 def test_full_proxy_refuses_clients_and_keeps_checking(rig: Rig) -> None:
-    port = rig.start_proxy(max_connections=2)
-    rig.wait_for_checks()  # The connection with which the rig awaited the start has ended.
-    served = [rig.connect(port), rig.connect(port)]
-    nodes = list(map(node_of, served))
-    assert None not in nodes
+    proxy = rig.start_on(rig.nodes[0], "--max-connections=2")
+    served = [proxy.connect(), proxy.connect()]
     start = time.monotonic()
-    assert {node_of(client) for client in [rig.connect(port) for _ in range(200)]} == {None}
-    rig.wait_for_line(port, r"Refused 127\.1\.0\.1: the proxy has 2 connections")
-    # Each of HAProxy's threads may log once in 10 seconds.
-    assert rig.log(port).count("Refused") <= (os.cpu_count() or 1) * (
-        2 + (time.monotonic() - start) // 10
-    )
-    rig.wait_for_checks()
-    assert list(map(node_of, served)) == nodes
+    assert {node_of(client) for client in [proxy.connect() for _ in range(200)]} == {None}
+    proxy.wait_for_line("refused a client: the proxy has 2 connections. Raise --max-connections")
+    assert proxy.log().count("refused a client") <= 1 + (time.monotonic() - start) // 10
+    assert proxy.metric("refused_connections_total") == 200
+    assert "The proxy is full" in proxy.get("/")[1]
+    rig.wait_for_checks(count=2)
+    assert list(map(node_of, served)) == [0, 0]
     served[0].close()
-    wait_until(lambda: node_of(rig.connect(port)) == nodes[0], "a free place")
+    wait_until(lambda: node_of(proxy.connect()) == 0, "a free place")
 
 
-def test_long_outage_adds_the_nodes_that_cannot_be_checked(rig: Rig) -> None:
-    checked, failed, blocked = rig.nodes
-    failed.is_ready = False
-    port = rig.start_proxy(
-        [backend(checked), backend(failed), backend(blocked, http_port=rig.reserve_port())]
-    )
-    for node in (failed, blocked):
-        rig.wait_for_line(port, f"kvcluster/127.0.0.1:{node.port} is DOWN")
-    client = rig.connect(port)
-    assert node_of(client) == checked.number
+@pytest.mark.parametrize(("hard_limit", "connections"), [(1000, 300), (412, 100)])
+def test_file_limit_is_raised_or_reported(rig: Rig, hard_limit: int, connections: int) -> None:
+    command = "prlimit", f"--nofile=64:{hard_limit}", find_binary("kv_proxy")
+    proxy = rig.start("--max-connections=300", command=command)
+    assert proxy.metric("max_connections") == connections
+    assert ("open files allows only" in proxy.log()) == (connections < 300)
+    assert None not in [node_of(proxy.connect()) for _ in range(100)]
+    assert proxy.get("/livez")[0] == 200
 
+
+def test_long_outage_allows_a_node_that_cannot_be_checked(rig: Rig) -> None:
+    checked, blocked = rig.nodes[:2]
+    ports = (checked.port, checked.http_port), (blocked.port, rig.reserve_port())
+    proxy = rig.start(*options_for(*ports))
+    assert node_of(proxy.connect()) == checked.number
     start = time.monotonic()
     checked.is_ready = False
-    rig.wait_for_line(port, f"kvcluster/127.0.0.1:{blocked.port} is UP")
-    # The 10 seconds begin at HAProxy's last check before `start`, which a busy machine delays.
-    assert time.monotonic() - start > 5
-    rig.wait_for_checks([checked])
-    assert node_of(client) == checked.number
-    reached = {node_of(rig.connect(port, source)) for source in range(100, 160)}
-    assert reached == {checked.number, blocked.number}
+    proxy.wait_for_line(f"using node 127.0.0.1:{blocked.port}")
+    assert time.monotonic() - start > 5  # A busy machine may have delayed the last check.
+    assert node_of(proxy.connect()) == blocked.number
 
 
 def test_wrong_client_port_is_reported(rig: Rig) -> None:
-    good, wrong, status = rig.nodes[0], rig.reserve_port(), rig.reserve_port()
-    port = rig.start_command(
-        f"--nodes=127.0.0.1:{good.port},127.0.0.1:{wrong}",
-        f"--http-port={good.http_port},{rig.nodes[1].http_port}",
-        f"--status={status}",
-    )
-    assert f"the client port 127.0.0.1:{wrong} does not answer, but the HTTP" in rig.log(port)
-    rig.wait_for_line(port, f"client_port/127.0.0.1:{wrong} is DOWN.*Connection refused")
-    used = 'haproxy_backend_active_servers{proxy="kvcluster"} 1\n'
-    wait_until(lambda: used in read_page(status, "metrics"), "the metric")
-    assert f"127.0.0.1:{good.http_port}" in read_page(status, "")
+    good, wrong = rig.nodes[0], rig.reserve_port()
+    proxy = rig.start(*options_for((good.port, good.http_port), (wrong, rig.nodes[1].http_port)))
+    proxy.wait_for_line(f"the client port 127.0.0.1:{wrong} does not answer, but the HTTP")
+    proxy.wait_for_line(f"node 127.0.0.1:{wrong} is not usable: .*Connection refused")
+    assert node_of(proxy.connect()) == good.number
+    assert proxy.metric("usable_nodes") == 1
+    assert proxy.metric(f'node_usable{{node="127.0.0.1:{wrong}"}}') == 0
+    assert proxy.metric(f'node_in_use{{node="127.0.0.1:{good.port}"}}') == 1
+    assert f"uses node 127.0.0.1:{good.port}.\nThe proxy can serve." in proxy.get("/")[1]
 
 
-def test_log_has_the_reason_for_a_change_and_no_connections(rig: Rig) -> None:
-    port, node = rig.start_proxy(), rig.nodes[0]
-    for client in rig.client_of_each_node(port):
-        client.close()
-    node.is_ready = False
-    rig.wait_for_line(port, f'ready/127.0.0.1:{node.port} is DOWN.*503, info: "no leader"')
-    rig.wait_for_line(port, f"kvcluster/127.0.0.1:{node.port} is DOWN.*about ready/127.0.0.1")
-    lines = [line for line in rig.log(port).splitlines() if line[:1].isdigit()]
-    assert all(re.match(r"\S+ (Server|backend) ", line) for line in lines), lines
+def test_log_has_the_reason_as_text_and_no_connections(rig: Rig) -> None:
+    proxy, node = rig.start(), rig.nodes[0]
+    wait_until(lambda: proxy.log().count(" is ready") == 3, "the first checks")
+    before = proxy.wait_for_line("using node").string
+    for _ in range(5):
+        with proxy.connect() as client:
+            assert node_of(client) is not None
+    rig.wait_for_checks(count=2)
+    assert proxy.log() == before
+    node.reason, node.is_ready = b"no \x1b[2Jleader\rforged", False
+    reason = "not usable: it is not ready (no ?[2Jleader)"
+    proxy.wait_for_line(f"node 127.0.0.1:{node.port} is {re.escape(reason)}$")
+    assert reason in proxy.get("/")[1]
 
 
-def read_page(port: int, path: str) -> str:
-    opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-    with opener.open(f"http://127.0.0.1:{port}/{path}", timeout=HANG_SECONDS) as page:
-        return str(page.read().decode())
+def connect_both_ends(rig: Rig) -> tuple[Proxy, socket.socket, socket.socket]:
+    """Returns a proxy, a client, and the node's end of that client's connection."""
+    server = rig.stack.enter_context(socket.create_server(("127.0.0.1", 0)))
+    proxy = rig.start(*options_for((server.getsockname()[1], rig.nodes[0].http_port)))
+    client = proxy.connect()
+    client.sendall(b"?")
+    server.settimeout(HANG_SECONDS)
+    while True:  # The checks of the client port send nothing.
+        node = rig.stack.enter_context(server.accept()[0])
+        node.settimeout(HANG_SECONDS)
+        with suppress(ConnectionError):
+            if node.recv(1):
+                return proxy, client, node
 
 
-def test_proxy_follows_a_name_and_outlasts_a_failure_of_dns(rig: Rig) -> None:
-    dns, port, old = FakeDns(rig.stack), rig.reserve_port(), rig.nodes[0]
+def fill(sender: socket.socket) -> bytes:
+    """Sends until the connection accepts nothing more, and returns what was sent."""
+    block, sent = random.randbytes(100_003), bytearray()
+    while select.select([], [sender], [], 0.2)[1]:
+        sent += block[: sender.send(block)]
+        assert len(sent) < 100 << 20, "the proxy does not slow down the sender"
+    return bytes(sent)
+
+
+def read_all(receiver: socket.socket) -> bytes:
+    with receiver.makefile("rb") as file:
+        return file.read()
+
+
+def test_slow_readers_get_everything_before_a_half_close(rig: Rig) -> None:
+    proxy, client, node = connect_both_ends(rig)
+    requests, replies = fill(client), fill(node)
+    client.shutdown(socket.SHUT_WR)
+    assert read_all(node) == requests
+    with ThreadPoolExecutor() as pool:
+        received = pool.submit(read_all, client)
+        node.sendall(b"last")
+        node.close()
+        assert received.result() == replies + b"last"
+    proxy.wait_for_metric("connections", 0)
+    assert proxy.metric("closed_connections_total") == 0
+
+
+def test_client_that_sends_and_closes_is_served(rig: Rig) -> None:
+    proxy = rig.start()
+    for _ in range(20):
+        with proxy.connect() as client:
+            client.sendall(b"w")
+    wait_until(lambda: sum(len(node.received) for node in rig.nodes) == 20, "the writes")
+    proxy.wait_for_metric("connections", 0)
+
+
+@pytest.mark.parametrize("is_blocked", [False, True])
+@pytest.mark.parametrize("by_client", [False, True])
+def test_reset_is_passed_on(rig: Rig, by_client: bool, is_blocked: bool) -> None:
+    proxy, client, node = connect_both_ends(rig)
+    closing, other = (client, node) if by_client else (node, client)
+    if is_blocked:
+        fill(client)
+    closing.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+    closing.close()
+    poll = select.poll()
+    poll.register(other, select.POLLRDHUP)
+    assert poll.poll(HANG_SECONDS * 1000)
+    proxy.wait_for_metric("connections", 0)
+
+
+def test_proxy_follows_a_name_and_outlasts_its_absence(rig: Rig) -> None:
+    old, hosts = rig.nodes[0], rig.directory / "hosts"
     new = FakeNode(rig.stack, 7, "127.0.0.2", (old.port, old.http_port))
-    dns.addresses["kv1.test"] = "127.0.0.1"
-    backends = [proxy.Backend(name, old.port, old.http_port) for name in ("kv1.test.", "kv2.test")]
-    text = proxy.configuration(backends, ("127.0.0.1", port))
-    # By default, HAProxy forgets an address after 30 seconds of any of these failures.
-    assert set(re.findall(r"hold (\w+) 24d", text)) == {"nx", "other", "refused", "timeout"}
-    rig.start_configuration(with_dns(text, dns), port)
-    wait_until(lambda: node_of(rig.connect(port)) == 0, "the first address", interval=0.2)
-    client = rig.connect(port)
+    command = rig.with_files(hosts="", nsswitch_conf="hosts: files\n")
+    nodes = f"--nodes=kv1:{old.port},kv2.test:{old.port}"
+    proxy = rig.start(nodes, f"--http-port={old.http_port}", command=command)
+    proxy.wait_for_line("warning: cannot resolve kv1")
+    assert node_of(proxy.connect()) is None
+    hosts.write_text("::1 kv1\n127.0.0.1 kv1\n")
+    proxy.wait_for_line(f"using node kv1:{old.port}")
+    client = proxy.connect()
 
-    dns.error_code, dns.addresses = FakeDns.SERVER_FAILURE, {}
-    rig.wait_for_checks([old])
-    assert (node_of(client), node_of(rig.connect(port))) == (0, 0)
-    dns.addresses["kv1.test"] = "127.0.0.2"
-    wait_until(lambda: node_of(rig.connect(port)) == new.number, "the new address", interval=0.2)
+    hosts.write_text("")
+    rig.wait_for_checks([old], count=10)
+    assert (node_of(client), node_of(proxy.connect())) == (0, 0)
+    hosts.write_text("127.0.0.2 kv1\n")
+    wait_until(lambda: node_of(proxy.connect()) == new.number, "the new address", interval=0.2)
 
 
-def test_nodes_can_share_a_host_name(rig: Rig) -> None:
-    dns, port = FakeDns(rig.stack), rig.reserve_port()
-    dns.addresses["box.test"] = "127.0.0.1"
-    backends = [proxy.Backend("box.test", node.port, node.http_port) for node in rig.nodes]
-    rig.start_configuration(with_dns(proxy.configuration(backends, ("127.0.0.1", port)), dns), port)
-    rig.wait_for_checks()
-    assert list(map(node_of, rig.client_of_each_node(port))) == [0, 1, 2]
+def test_hanging_lookup_delays_nothing_else(rig: Rig) -> None:
+    node, hosts = rig.nodes[0], rig.directory / "hosts"
+    command = rig.with_files(hosts="", nsswitch_conf="hosts: files\n")
+    hosts.unlink()
+    os.mkfifo(hosts)  # Opening a pipe without a writer hangs.
+    nodes = f"--nodes=127.0.0.1:{node.port},kv2:{node.port}"
+    proxy = rig.start(nodes, f"--http-port={node.http_port}", command=command)
+    assert node_of(proxy.connect()) == node.number
+    proxy.wait_for_line(r"node kv2:\d+ is not usable: cannot resolve its name \(timed out\)")
+    proxy.process.terminate()
+    assert proxy.process.wait(HANG_SECONDS) == 0
+
+
+def test_ipv6_listener_and_nodes_from_the_environment(rig: Rig) -> None:
+    node = rig.nodes[0]
+    nodes = f"--nodes=[::ffff:127.0.0.1]:{node.port}", f"--http-port={node.http_port}"
+    assert node_of(rig.start(*nodes, host="[::1]").connect("::1")) == node.number
+    result = run("env", "KVCLUSTER_NODES=[::1]:9001, ::1", find_binary("kv_proxy"))
+    assert "two nodes have the same HTTP address" in result.stderr
 
 
 def test_tls_passes_through_to_a_real_cluster(rig: Rig, start_cluster: StartCluster) -> None:
     http = {node: rig.reserve_port() for node in (1, 2, 3)}
     options = {node: {"http-port": port} for node, port in http.items()}
     cluster = start_cluster(tls=True, node_options=options)
-    ports = ",".join(map(str, http.values()))
-    port = rig.start_command(f"--nodes={','.join(cluster.nodes)}", f"--http-port={ports}")
+    proxy = rig.start(*options_for(*((cluster.port(node), http[node]) for node in http)))
     authority = str(cluster.authority.file)
-    with redis.Redis("127.0.0.1", port, ssl=True, ssl_ca_certs=authority) as client:
+    with redis.Redis("127.0.0.1", proxy.port, ssl=True, ssl_ca_certs=authority) as client:
         wait_until(lambda: client.set("k", "v"), "a write", retry_on=redis.RedisError)
         used = int(client.client_info()["laddr"].rpartition(":")[2])
         [node] = [node for node in cluster.ids if cluster.port(node) == used]
         cluster.pause(node)
         assert wait_until(lambda: client.get("k"), "a read", retry_on=redis.RedisError) == b"v"
         cluster.resume(node)
-    assert "warning:" not in rig.log(port)
+    assert "warning:" not in proxy.log()
 
 
-def test_command_warns_of_missing_http_ports_and_handles_signals(rig: Rig) -> None:
-    port, node = rig.reserve_port(), rig.nodes[0]
-    options = f"--nodes=127.0.0.1:{node.port}", f"--http-port={rig.reserve_port()}"
-    command = sys.executable, "-m", "kvcluster", "proxy", f"--listen={port}", *options
-    process = rig.start(port, *command)
-    assert node_of(rig.connect(port)) == 0
-    assert "warning: the HTTP port 127.0.0.1:" in rig.log(port)
-
-    second = subprocess.run(command, capture_output=True, text=True, timeout=HANG_SECONDS)
-    assert second.returncode != 0
-    assert "Address already in use" in second.stderr
-
-    client = rig.connect(port)
+@pytest.mark.parametrize("stop", [signal.SIGTERM, signal.SIGINT])
+def test_command_warns_of_a_missing_http_port_and_handles_signals(rig: Rig, stop: int) -> None:
+    options = options_for((rig.nodes[0].port, rig.reserve_port()))
+    proxy = rig.start(*options, command=COMMAND)
+    client = proxy.connect()
     assert node_of(client) == 0
-    process.send_signal(signal.SIGHUP)
-    wait_until(lambda: node_of(client) is None, "the old process to close its connection")
-    assert node_of(rig.connect(port)) == 0
+    assert "warning: the HTTP port 127.0.0.1:" in proxy.log()
 
-    process.send_signal(signal.SIGTERM)
-    process.wait(HANG_SECONDS)
+    second = run(find_binary("kv_proxy"), f"--listen={proxy.port}", *options)
+    assert second.returncode == 1
+    assert "is in use by another process" in second.stderr
+
+    proxy.process.send_signal(signal.SIGHUP)
+    assert node_of(client) == 0
+    proxy.process.send_signal(stop)
+    assert proxy.process.wait(HANG_SECONDS) == 0
     with pytest.raises(ConnectionRefusedError):
-        rig.connect(port)
+        proxy.connect()
 
 
-def test_command_warns_if_it_exposes_a_local_node(rig: Rig) -> None:
-    """HAProxy then fails, because this host lacks the address (RFC 5737)."""
-    node = rig.nodes[0]
-    options = f"--nodes=127.0.0.1:{node.port}", f"--http-port={node.http_port}"
-    command = sys.executable, "-m", "kvcluster", "proxy", "--listen=192.0.2.1", *options
-    result = subprocess.run(command, capture_output=True, text=True, timeout=HANG_SECONDS)
+def test_proxy_warns_if_it_exposes_a_local_node(rig: Rig) -> None:
+    """The proxy then fails, because this host lacks the address (RFC 5737)."""
+    options = options_for((rig.nodes[0].port, rig.nodes[0].http_port))
+    result = run(find_binary("kv_proxy"), "--listen=192.0.2.1", *options)
     assert "protected mode does not stop them" in result.stderr
+    assert "cannot use --listen: the address 192.0.2.1 is not" in result.stderr
+
+
+def test_print_is_gone() -> None:
+    result = run(*COMMAND, "--print")
+    assert (result.returncode, result.stdout) == (2, "")
+    assert "--print is gone" in result.stderr
 
 
 @pytest.mark.parametrize(
     ("options", "error"),
     [
         ((), "the nodes are missing"),
-        (("--nodes=10.0.0.1,10.0.0.1",), "same HTTP address"),
-        (("--nodes=10.0.0.1,10.0.0.2", "--http-port=1,2,3"), "one for each of the 2 nodes"),
-        (("--nodes=10.0.0.1,10.0.0.1", "--http-port=1,2"), "two nodes have the same address"),
-        (("--nodes=10.0.0.1", "--status=/run/status"), "invalid host"),
-        (("--nodes=10.0.0.1:65500",), "invalid HTTP ports 65600"),
-        (("--nodes=10.0.0.1", "--listen=7000:7000"), "invalid host '7000'"),
-        (("--nodes=10.0.0.1 backup.",), "invalid host"),
-        (("--nodes=10.0.0.1", "--listen=/run/redis.sock"), "invalid host"),
+        (("--nodes=127.0.0.1,127.0.0.1",), "same HTTP address"),
+        (("--nodes=127.0.0.1,127.0.0.2", "--http-port=1,2,3"), "one for each of the 2 nodes"),
+        (("--nodes=127.0.0.1,127.0.0.1", "--http-port=1,2"), "two nodes have the same address"),
+        (("--nodes=127.0.0.1", "--status=/run/status"), "invalid host"),
+        (("--nodes=127.0.0.1:65500",), "invalid HTTP ports 65600"),
+        (("--nodes=127.0.0.1:0",), "invalid address"),
+        (("--nodes=127.0.0.010",), "invalid host"),
+        (("--nodes=redis://:secret@localhost",), "instead of a URL"),
+        (("--nodes=127.0.0.1", "--listen=7000:7000"), "invalid host '7000'"),
+        (("--nodes=127.0.0.1 backup.",), "invalid host"),
+        (("--nodes=127.0.0.1", "--listen=/run/redis.sock"), "invalid host"),
+        (("--nodes=127.0.0.1", "--max-connections=0"), "--max-connections"),
     ],
 )
-def test_invalid_options(
-    options: tuple[str, ...], error: str, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.delenv("KVCLUSTER_NODES", raising=False)
-    result = kvcluster("proxy", "--print", *options)
+def test_invalid_options(options: tuple[str, ...], error: str) -> None:
+    result = run("env", "-u", "KVCLUSTER_NODES", find_binary("kv_proxy"), *options)
     assert (result.returncode, result.stdout) == (2, "")
     assert error in result.stderr
-
-
-def test_haproxy_accepts_ipv6_addresses(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
-    monkeypatch.setenv("KVCLUSTER_NODES", "[fd00::1]:7000,fd00::2")
-    text = kvcluster("proxy", "--print", "--listen=[::1]:6380").stdout
-    assert "server fd00::1 [fd00::1]:7100" in text
-    (tmp_path / "proxy.cfg").write_text(text)
-    program = shutil.which("haproxy") or "/usr/sbin/haproxy"
-    subprocess.run([program, "-c", "-f", tmp_path / "proxy.cfg"], check=True, capture_output=True)
-
-
-@pytest.fixture
-def zone(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> dict[str, str]:
-    """The addresses by full name. `printer` is known from a source other than DNS."""
-    addresses = {"kv2.b.test.": "10.0.0.2", "kv3.dc.a.test.": "10.0.0.3", "redis.": "10.0.0.4"}
-
-    def look_up(name: str, *_: object) -> list[tuple[object, ...]]:
-        names = name, f"{name}.a.test.", f"{name}.b.test.", f"{name}."
-        known = {**addresses, "printer": "10.0.0.5"}
-        for each in filter(known.__contains__, names):
-            return [(0, 0, 0, "", (known[each], 0))]
-        raise socket.gaierror
-
-    (tmp_path / "hosts").write_text("fd00::1 kv1\n\n10.0.0.1 db kv1 # kv2\n")
-    (tmp_path / "resolv.conf").write_text("nameserver 10.0.0.9\nsearch a.test b.test.\n")
-    monkeypatch.setattr(proxy, "HOSTS_FILE", tmp_path / "hosts")
-    monkeypatch.setattr(proxy, "RESOLVER_FILE", tmp_path / "resolv.conf")
-    monkeypatch.setattr(socket, "getaddrinfo", look_up)
-    return addresses
-
-
-@pytest.mark.usefixtures("zone")
-@pytest.mark.parametrize(
-    ("hosts", "expected"),
-    [
-        ("KV1 fd00::2 printer", "10.0.0.1 fd00::2 10.0.0.5"),
-        ("kv2 kv3.dc kv2.b.test", "kv2.b.test kv3.dc.a.test kv2.b.test"),
-        ("future.b.test future.", "future.b.test future."),
-        ("kv2 future", "kv2.b.test future.b.test"),
-        ("redis stopped", "redis stopped"),
-        ("kv1 future", ""),
-        ("kv1 kv2.b.test future", "10.0.0.1 kv2.b.test future"),
-    ],
-)
-def test_names_are_made_resolvable_for_haproxy(hosts: str, expected: str) -> None:
-    assert proxy.resolvable_hosts(hosts.split()) == (expected.split() or None)
-
-
-def test_command_waits_until_dns_knows_a_short_name(
-    zone: dict[str, str], monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
-) -> None:
-    monkeypatch.setattr(time, "sleep", lambda _: zone.update({"late.a.test.": "10.0.0.6"}))
-    monkeypatch.setattr(signal, "signal", lambda *_: None)
-    cli_proxy.proxy(nodes="late,later", print_only=True)
-    output = capsys.readouterr()
-    assert "The proxy waits" in output.err
-    assert "ipv4@late.a.test:9001" in output.out
-    assert "ipv4@later.a.test:9001" in output.out

@@ -14,7 +14,10 @@ from kvcluster.process.ports import ReservedPort
 from kvcluster.testing import CommandTarget, Task
 from kvcluster.testing.cluster_faults import ClusterFaults
 from kvcluster.testing.cluster_hashes import ClusterHashes
+from kvcluster.testing.waiting import wait_until
+from tests.harness.commands import KVCLUSTER, UNSHARE
 from tests.harness.guide import Guide
+from tests.harness.processes import Process
 from tests.py.support.clusters import PatientCluster
 from tests.py.support.docs_sandbox import Sandbox, code_blocks
 from tests.py.support.repository import ROOT
@@ -117,16 +120,13 @@ def test_every_fault_is_documented(repository: Path) -> None:
     assert {name for name in own if f"`{name}(" not in page} == no_faults
 
 
-def test_proxy_uses_the_documented_ports(sandbox: Sandbox) -> None:
-    command = Guide("docs/guides/connecting.md").block("Proxy", 2)
-    words = set(sandbox.run(f"{command} --print").split())
-    nodes = {f"ipv4@kv{node}.example.com:{port}" for node in (1, 2, 3) for port in (9001, 9101)}
-    assert words >= {"127.0.0.1:6379", *nodes}
-
-
-def test_proxy_prints_documented_configuration(sandbox: Sandbox) -> None:
-    [command] = [block for block in blocks("connecting.md", "sh") if "--print" in block]
-    assert [sandbox.run(command)] == blocks("connecting.md", "haproxy")
+def test_proxy_uses_the_documented_ports(tmp_path: Path) -> None:
+    _, *arguments = Guide("docs/guides/connecting.md").block("Proxy", 2).split()
+    expected = ["listening on 127.0.0.1:6379", *(f"kv{n}.example.com:9001" for n in (1, 2, 3))]
+    log = tmp_path / "log"
+    private_network = *UNSHARE, "sh", "-c", 'ip link set lo up && exec "$@"', "sh"
+    with Process(*private_network, *KVCLUSTER, *arguments, log=log):
+        wait_until(lambda: all(each in log.read_text() for each in expected), what="the addresses")
 
 
 def test_stale_read_waits_for_minimum_revision(

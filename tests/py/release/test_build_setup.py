@@ -52,7 +52,7 @@ def suggested_packages(result: subprocess.CompletedProcess[str]) -> set[str]:
 
 def test_only_programs_for_users_are_built(build: Build) -> None:
     programs = re.findall(r" -o (\w+) ", build.commands())
-    assert sorted(programs) == ["election_test", "kv_client", "kvstore"]
+    assert sorted(programs) == ["election_test", "kv_client", "kv_proxy", "kvstore"]
 
 
 def test_only_release_is_compiled_twice(build: Build) -> None:

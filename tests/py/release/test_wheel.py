@@ -31,7 +31,7 @@ MANYLINUX_LIBRARIES = {
 SYSTEM_PACKAGES = {"glibc", "libxcrypt", "linux"}
 # ./dev sets this variable, so that the tests reuse its build directory.
 BUILD = os.environ.get("SKBUILD_BUILD_DIR", "build/wheel")
-PROGRAMS = {"kvstore", "kv_client", "election_test"}
+PROGRAMS = {"kvstore", "kv_client", "kv_proxy", "election_test"}
 
 SMOKE_TEST = """
 from pathlib import Path
@@ -203,7 +203,7 @@ def test_release_wheel_has_manylinux_tag(artifacts: Path) -> None:
 def test_tarball_ignores_libraries_in_current_directory(artifacts: Path, tmp_path: Path) -> None:
     run("tar", "--strip-components=1", "-xf", *artifacts.glob("*.tar.gz"), cwd=tmp_path)
     (tmp_path / "libstdc++.so.6").write_text("not a library")
-    for program in ("kvstore", "kv_client"):
+    for program in ("kvstore", "kv_client", "kv_proxy"):
         assert run(tmp_path / "bin" / program, "--help", cwd=tmp_path)
 
 
@@ -215,7 +215,8 @@ def test_debian_package_contains_server_and_units(artifacts: Path, tmp_path: Pat
     assert "libc6 (>= " in run("dpkg-deb", "--field", package, "Depends", cwd=tmp_path)
     units = {unit.name for unit in (tmp_path / "lib/systemd/system").iterdir()}
     assert units >= {"kvstore.service", "kvcluster-backup.service", "kvcluster-backup.timer"}
-    assert "kvcluster-archive.service" in units
+    assert units >= {"kvcluster-archive.service", "kvcluster-proxy.service"}
+    assert run(tmp_path / "usr/bin/kv_proxy", "--help", cwd=tmp_path)
 
 
 def test_wheel_includes_all_dependency_licenses(wheel: Path, repository: Path) -> None:

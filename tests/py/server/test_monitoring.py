@@ -17,12 +17,13 @@ DEPLOY = ROOT / "deploy"
 GROUPS = yaml.safe_load((DEPLOY / "prometheus/kvcluster.rules.yml").read_text())["groups"]
 RULES = [rule for group in GROUPS for rule in group["rules"]]
 EXPRESSIONS = [rule["expr"] for rule in RULES]
-METRIC = re.compile(r"\b(kvcluster_\w+?)(?:_bucket)?\b")
+# test_deploy_proxy.py checks the metrics of the proxy.
+METRIC = re.compile(r"\b(kvcluster_(?!proxy_)\w+?)(?:_bucket)?\b")
 
 
 def test_every_metric_in_rules_exists(exported_metrics: set[str]) -> None:
     recorded = {rule["record"] for rule in RULES if "record" in rule}
-    selectors = re.findall(r"([\w:]*kvcluster_[\w:]+)(.{0,16})", "\n".join(EXPRESSIONS))
+    selectors = re.findall(r"([\w:]*kvcluster_(?!proxy_)[\w:]+)(.{0,16})", "\n".join(EXPRESSIONS))
     assert len(selectors) > 10
     assert {name for name, _ in selectors} <= exported_metrics | recorded
     assert {matcher for _, matcher in selectors} == {'{job="kvcluster"'}

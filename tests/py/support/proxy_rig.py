@@ -1,22 +1,64 @@
-"""Runs `kvcluster proxy` or its configuration in front of fake nodes."""
+"""Runs the proxy in front of fake nodes."""
 
 import re
-import shutil
 import socket
 import subprocess
-import sys
+import urllib.error
+import urllib.request
 from collections.abc import Sequence
 from contextlib import ExitStack, suppress
+from dataclasses import dataclass
 from pathlib import Path
 
-from kvcluster.admin import proxy
+from kvcluster.native.binaries import find_binary
 from kvcluster.process.ports import ReservedPort
 from kvcluster.testing.waiting import wait_until
-from tests.py.support.fake_nodes import FakeDns, FakeNode
+from tests.py.support.fake_nodes import FakeNode
 from tests.py.support.processes import HANG_SECONDS
 
-# The proxy closes the connections of a node after five failed checks.
+# The proxy checks four times a second, and leaves a node after a second.
 ENOUGH_CHECKS = 8
+
+
+@dataclass(frozen=True)
+class Proxy:
+    """A running proxy."""
+
+    stack: ExitStack
+    process: subprocess.Popen[bytes]
+    port: int
+    status_port: int
+    log_file: Path
+
+    def log(self) -> str:
+        return self.log_file.read_text()
+
+    def wait_for_line(self, pattern: str) -> re.Match[str]:
+        """Waits for a line of the log that starts with a time."""
+        line = re.compile(rf"^\d{{4}}-\d\d-\d\dT\S+ .*{pattern}", re.MULTILINE)
+        return wait_until(
+            lambda: line.search(self.log()), pattern, process=self.process, logs=[self.log_file]
+        )
+
+    def connect(self, host: str = "127.0.0.1") -> socket.socket:
+        return self.stack.enter_context(socket.create_connection((host, self.port), HANG_SECONDS))
+
+    def get(self, path: str) -> tuple[int, str]:
+        """Returns the status and the body of a page."""
+        opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+        try:
+            page = opener.open(f"http://127.0.0.1:{self.status_port}{path}", timeout=HANG_SECONDS)
+        except urllib.error.HTTPError as error:
+            page = error
+        with page:
+            return page.status, page.read().decode()
+
+    def metric(self, name: str) -> int:
+        lines = self.get("/metrics")[1].splitlines()
+        return int(dict(line.rsplit(" ", 1) for line in lines)[f"kvcluster_proxy_{name}"])
+
+    def wait_for_metric(self, name: str, value: int) -> None:
+        wait_until(lambda: self.metric(name) == value, f"{name} = {value}", logs=[self.log_file])
 
 
 class Rig:
@@ -32,70 +74,56 @@ class Rig:
         self.stack.callback(port.release)
         return port.number
 
-    def start(self, port: int, *command: str | Path) -> subprocess.Popen[bytes]:
+    def start(
+        self, *options: str, command: Sequence[str | Path] = (), host: str = "127.0.0.1"
+    ) -> Proxy:
+        """Starts `command` or `kv_proxy`, by default for all fake nodes."""
+        port, status_port = self.reserve_port(), self.reserve_port()
+        arguments = [
+            *(command or [find_binary("kv_proxy")]),
+            *options_for(*((node.port, node.http_port) for node in self.nodes)),
+            *(f"--listen={host}:{port}", f"--status={status_port}", *options),
+        ]
         log = self.directory / f"{port}.log"
         output = self.stack.enter_context(log.open("w"))
-        process = self.stack.enter_context(subprocess.Popen(command, stdout=output, stderr=output))
-        self.stack.callback(process.terminate)
+        process = self.stack.enter_context(subprocess.Popen(arguments, stderr=output))
+        self.stack.callback(process.kill)
+        proxy = Proxy(self.stack, process, port, status_port, log)
+        proxy.wait_for_line("listening on")
+        return proxy
 
-        def accepts() -> bool:
-            with socket.create_connection(("127.0.0.1", port), source_address=("127.9.9.9", 0)):
-                return True
+    def start_on(self, node: FakeNode, *options: str) -> Proxy:
+        """Starts a proxy that uses `node`, and knows that the other nodes are ready too."""
+        for other in self.nodes:
+            other.is_ready = other is node
+        proxy = self.start(*options)
+        proxy.wait_for_line(f"using node 127.0.0.1:{node.port}")
+        for other in self.nodes:
+            other.is_ready = True
+        self.wait_for_checks(count=2)
+        return proxy
 
-        wait_until(accepts, "the proxy", retry_on=OSError, process=process, logs=[log])
-        return process
+    def with_files(self, **texts: str) -> list[str | Path]:
+        """Returns a command whose files in /etc are those of the same name in `directory`."""
+        script = ""
+        for name, text in texts.items():
+            file = self.directory / name.replace("_", ".")
+            file.write_text(text)
+            script += f'mount --bind "$0/{file.name}" /etc/{file.name} && '
+        unshare = "unshare", "--user", "--map-root-user", "--mount"
+        return [*unshare, "sh", "-c", script + 'exec "$@"', self.directory, find_binary("kv_proxy")]
 
-    def start_command(self, *options: str) -> int:
-        port = self.reserve_port()
-        self.start(port, sys.executable, "-m", "kvcluster", "proxy", f"--listen={port}", *options)
-        return port
-
-    def start_configuration(self, text: str, port: int) -> None:
-        file = self.directory / f"{port}.cfg"
-        file.write_text(text)
-        self.start(port, shutil.which("haproxy") or "/usr/sbin/haproxy", "-db", "-f", file)
-
-    def start_proxy(
-        self, backends: Sequence[proxy.Backend] = (), max_connections: int = 400, status: int = 0
-    ) -> int:
-        port = self.reserve_port()
-        backends = backends or [backend(node) for node in self.nodes]
-        status_address = ("127.0.0.1", status) if status else None
-        text = proxy.configuration(backends, ("127.0.0.1", port), max_connections, status_address)
-        self.start_configuration(text, port)
-        return port
-
-    def log(self, port: int) -> str:
-        return (self.directory / f"{port}.log").read_text()
-
-    def wait_for_line(self, port: int, pattern: str) -> None:
-        """Waits for a line of the log that starts with a time."""
-        line = re.compile(rf"^\d{{4}}-\d\d-\d\dT\S+ .*{pattern}", re.MULTILINE)
-        logs = [self.directory / f"{port}.log"]
-        wait_until(lambda: line.search(self.log(port)), pattern, logs=logs)
-
-    def connect(self, port: int, source: int = 1) -> socket.socket:
-        address = ("127.0.0.1", port)
-        client = socket.create_connection(address, HANG_SECONDS, (f"127.1.0.{source}", 0))
-        return self.stack.enter_context(client)
-
-    def client_of_each_node(self, port: int) -> list[socket.socket]:
-        clients: dict[int | None, socket.socket] = {}
-        for source in range(1, 91):
-            client = self.connect(port, source)
-            clients.setdefault(node_of(client), client)
-            if len(clients) == len(self.nodes):
-                break
-        return [clients[node.number] for node in self.nodes]
-
-    def wait_for_checks(self, nodes: Sequence[FakeNode] = ()) -> None:
-        goals = {node: node.checks + ENOUGH_CHECKS for node in nodes or self.nodes}
+    def wait_for_checks(self, nodes: Sequence[FakeNode] = (), count: int = ENOUGH_CHECKS) -> None:
+        goals = {node: node.checks + count for node in nodes or self.nodes}
         wait_until(lambda: all(node.checks >= goals[node] for node in goals), "health checks")
 
 
-def backend(node: FakeNode, port: int = 0, http_port: int = 0) -> proxy.Backend:
-    """Describes a node to the proxy, with the given ports in place of the right ones."""
-    return proxy.Backend("127.0.0.1", port or node.port, http_port or node.http_port)
+def options_for(*ports: tuple[int, int]) -> tuple[str, str]:
+    """Describes local nodes by their client port and their HTTP port."""
+    return (
+        "--nodes=" + ",".join(f"127.0.0.1:{port}" for port, _ in ports),
+        "--http-port=" + ",".join(str(http_port) for _, http_port in ports),
+    )
 
 
 def node_of(client: socket.socket) -> int | None:
@@ -104,9 +132,3 @@ def node_of(client: socket.socket) -> int | None:
         client.sendall(b"?")
         return next(iter(client.recv(1)), None)
     return None
-
-
-def with_dns(text: str, dns: FakeDns) -> str:
-    """Makes a configuration ask only `dns`."""
-    text = text.replace("parse-resolv-conf", f"nameserver test 127.0.0.1:{dns.port}")
-    return text.replace("libc,none", "none")

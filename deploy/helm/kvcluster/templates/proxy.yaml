@@ -12,7 +12,7 @@
 {{- if contains ":0.6.0" $pod.image }}
 {{- fail (print "the proxies' image " $pod.image " cannot start with this chart. Set proxy.image to version 0.7.0 or later") }}
 {{- end }}
-# HAProxy on every host. It disconnects the clients of a member whose host no longer answers.
+# The proxy on every host. It disconnects the clients of a member whose host no longer answers.
 apiVersion: apps/v1
 kind: DaemonSet
 metadata:
@@ -49,11 +49,11 @@ spec:
           ports:
             - {name: redis, containerPort: 9001}
             - {name: status, containerPort: 8404}
-          # HAProxy accepts connections even if no member does.
+          # The proxy accepts connections even if no member does.
           startupProbe:
             tcpSocket: {port: redis}
             periodSeconds: 1
-            # Looking up the members at the start takes minutes while DNS is down.
+            # A proxy of 0.7.0 first looks up the members, which takes minutes while DNS is down.
             failureThreshold: 600
           readinessProbe:
             tcpSocket: {port: redis}

@@ -27,7 +27,7 @@ _BROKER = (
 class Load:
     """One pod with redis-py clients, and optionally with a Celery producer and worker.
 
-    They share an address, so a proxy sends all of them to one member. The pod belongs to a
+    They share a host, so its proxy sends all of them to one member. The pod belongs to a
     DaemonSet, so it stays on its host during a drain.
     """
 

@@ -26,18 +26,15 @@ def unchanged(release: Release) -> Iterator[None]:
 
 def export_metrics(release: Release, members: int = 3) -> None:
     """Every proxy counts exactly the members, although its list has five names."""
-    expected = [
-        f'haproxy_backend_active_servers{{proxy="{section}"}} {members}'
-        for section in ("kvcluster", "ready")
-    ]
+    expected = f"kvcluster_proxy_usable_nodes {members}"
     eventually(lambda: all_ready(release), "the end of replaced proxies")
     for pod in release.pods("proxy", "{.items[*].metadata.name}"):
         fetch = f"kubectl get --raw /api/v1/namespaces/default/pods/{pod}:8404/proxy/metrics"
         eventually(partial(_prints, release, fetch, expected), f"the metrics of {pod}")
 
 
-def _prints(release: Release, command: str, lines: list[str]) -> bool:
-    return set(lines) <= set(release.kube.shell(command).splitlines())
+def _prints(release: Release, command: str, line: str) -> bool:
+    return line in release.kube.shell(command).splitlines()
 
 
 def turn_on_and_roll_back(release: Release) -> None:

@@ -73,7 +73,7 @@ class Application:
         return wait_until(first_replies, what="a write of each client", interval=0.5)
 
     def redis_cli(self, command: str) -> str:
-        """Runs a command through the proxy. It comes from the same address as the writes."""
+        """Runs a command through the proxy. It reaches the same node as the writes."""
         return self.shell(f"docker compose exec app redis-cli -e -h redis {command}")
 
     def node(self) -> int:

@@ -17,7 +17,7 @@
 #include "net/flush_queue.hpp"
 #include "net/tls_handshakes.hpp"
 
-namespace kvcluster::server {
+namespace kvcluster::net {
 
 struct HttpResponse {
   int status = 200;
@@ -32,17 +32,19 @@ class HttpServer {
 
   static constexpr std::size_t kMaxConnections = 64;
   // At the limit, a new TLS handshake evicts the oldest one, as a new connection does.
-  static constexpr net::TlsHandshakes::Options kHandshakeOptions{.max_open = kMaxConnections,
-                                                                 .grace_period = {}};
+  static constexpr TlsHandshakes::Options kHandshakeOptions{.max_open = kMaxConnections,
+                                                            .grace_period = {}};
 
-  // Starts listening. The host may be a list (see net::parse_listen_hosts()), and port 0 picks a
+  // Starts listening. The host may be a list (see parse_listen_hosts()), and port 0 picks a
   // free port. Responses are sent by flush_queue.flush().
   // /healthz and /readyz also accept plaintext requests if TLS is required.
   // Requires: `io` and `flush_queue` outlive the server.
   // Errors: kBusy (the port is in use), kInvalidArgument (unknown host), kIo.
-  [[nodiscard]] static Result<std::unique_ptr<HttpServer>> open(
-      asio::io_context& io, net::FlushQueue& flush_queue, const Endpoint& address, Handler handler,
-      const net::ClientTlsOptions& tls = {});
+  [[nodiscard]] static Result<std::unique_ptr<HttpServer>> open(asio::io_context& io,
+                                                                FlushQueue& flush_queue,
+                                                                const Endpoint& address,
+                                                                Handler handler,
+                                                                const ClientTlsOptions& tls = {});
   // Closes the listener and every connection.
   ~HttpServer();
   HttpServer(const HttpServer&) = delete;
@@ -65,4 +67,4 @@ class HttpServer {
 // Returns the encoded response. `head` is the request up to and including the empty line.
 [[nodiscard]] Bytes handle_http_request(BytesView head, const HttpServer::Handler& handler);
 
-}  // namespace kvcluster::server
+}  // namespace kvcluster::net

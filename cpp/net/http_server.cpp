@@ -1,4 +1,4 @@
-#include "server/http_server.hpp"
+#include "net/http_server.hpp"
 
 #include <fmt/format.h>
 
@@ -11,7 +11,7 @@
 #include "net/client_connection.hpp"
 #include "net/listener.hpp"
 
-namespace kvcluster::server {
+namespace kvcluster::net {
 namespace {
 
 constexpr std::size_t kMaxHeadBytes = 8U << 10U;
@@ -106,8 +106,8 @@ Bytes handle_http_request(BytesView head, const HttpServer::Handler& handler) {
   return render(handler(target.substr(0, target.find('?'))), method == "GET");
 }
 
-struct HttpServer::Impl final : net::ClientHandler {
-  Impl(Handler request_handler, net::FlushQueue& loop_flush_queue)
+struct HttpServer::Impl final : ClientHandler {
+  Impl(Handler request_handler, FlushQueue& loop_flush_queue)
       : handler(std::move(request_handler)), flush_queue(loop_flush_queue) {}
   virtual ~Impl() {
     listener.reset();
@@ -115,19 +115,19 @@ struct HttpServer::Impl final : net::ClientHandler {
   }
 
   // Evicts the oldest connection at the limit, so that stalled requests cannot block health checks.
-  void accept(net::Incoming incoming) {
+  void accept(Incoming incoming) {
     if (connections.size() == kMaxConnections) {
       deferred.erase(connections.front().get());
       connections.front()->close();
       connections.pop_front();
     }
-    const net::ClientOptions options{.max_input_bytes = 2 * kMaxHeadBytes,
-                                     .idle_timeout = kHttpIdleTimeout};
+    const ClientOptions options{.max_input_bytes = 2 * kMaxHeadBytes,
+                                .idle_timeout = kHttpIdleTimeout};
     connections.push_back(
-        net::ClientConnection::start(std::move(incoming), flush_queue, *this, options));
+        ClientConnection::start(std::move(incoming), flush_queue, *this, options));
   }
 
-  std::size_t on_bytes(net::ClientConnection& connection, BytesView bytes) override {
+  std::size_t on_bytes(ClientConnection& connection, BytesView bytes) override {
     const auto size = head_size(bytes);
     if (!size && bytes.size() < kMaxHeadBytes) return 0;
     if (size && probes_only && !is_probe(request_path(bytes))) {
@@ -143,40 +143,39 @@ struct HttpServer::Impl final : net::ClientHandler {
     return bytes.size();
   }
 
-  void on_closed(net::ClientConnection& connection, const std::string& /*reason*/) override {
+  void on_closed(ClientConnection& connection, const std::string& /*reason*/) override {
     deferred.erase(&connection);
     std::erase(connections, connection.shared_from_this());
   }
 
   Handler handler;
-  net::FlushQueue& flush_queue;
-  std::unique_ptr<net::Listener> listener;
-  std::deque<std::shared_ptr<net::ClientConnection>> connections;  // oldest first
+  FlushQueue& flush_queue;
+  std::unique_ptr<Listener> listener;
+  std::deque<std::shared_ptr<ClientConnection>> connections;  // oldest first
   bool tls_required = false;
   bool probes_only = false;
-  std::map<net::ClientConnection*, Bytes> deferred;  // requests held while probes_only is set
+  std::map<ClientConnection*, Bytes> deferred;  // requests held while probes_only is set
 };
 
 HttpServer::HttpServer(std::unique_ptr<Impl> impl) : impl_(std::move(impl)) {}
 HttpServer::~HttpServer() = default;
 
-Result<std::unique_ptr<HttpServer>> HttpServer::open(asio::io_context& io,
-                                                     net::FlushQueue& flush_queue,
+Result<std::unique_ptr<HttpServer>> HttpServer::open(asio::io_context& io, FlushQueue& flush_queue,
                                                      const Endpoint& address, Handler handler,
-                                                     const net::ClientTlsOptions& tls) {
+                                                     const ClientTlsOptions& tls) {
   auto impl = std::make_unique<Impl>(std::move(handler), flush_queue);
   impl->tls_required = tls.required;
-  const net::ListenerOptions options{.hosts = net::parse_listen_hosts(address.host),
-                                     .port = address.port,
-                                     .max_clients = kMaxConnections + 1,
-                                     .max_peers = 0,
-                                     .max_pending = kMaxConnections,
-                                     .reserved_descriptors = kReservedDescriptors,
-                                     .first_bytes_timeout = kHttpIdleTimeout,
-                                     .client_tls = {.handshakes = tls.handshakes}};
-  auto listener = net::Listener::open(
+  const ListenerOptions options{.hosts = parse_listen_hosts(address.host),
+                                .port = address.port,
+                                .max_clients = kMaxConnections + 1,
+                                .max_peers = 0,
+                                .max_pending = kMaxConnections,
+                                .reserved_descriptors = kReservedDescriptors,
+                                .first_bytes_timeout = kHttpIdleTimeout,
+                                .client_tls = {.handshakes = tls.handshakes}};
+  auto listener = Listener::open(
       io, options,
-      {.client = [raw = impl.get()](net::Incoming incoming) { raw->accept(std::move(incoming)); },
+      {.client = [raw = impl.get()](Incoming incoming) { raw->accept(std::move(incoming)); },
        .peer = nullptr});
   if (!listener) return std::unexpected(listener.error());
   impl->listener = std::move(*listener);
@@ -194,4 +193,4 @@ void HttpServer::set_probes_only(bool probes_only) {
 std::uint16_t HttpServer::port() const { return impl_->listener->address().port; }
 std::string HttpServer::describe() const { return impl_->listener->describe(); }
 
-}  // namespace kvcluster::server
+}  // namespace kvcluster::net

@@ -1,0 +1,8 @@
+kv_layer(kvproxy
+  SOURCES node_checker.cpp proxy_options.cpp proxy_server.cpp relay.cpp relay_side.cpp
+  DEPENDS proxy net base Threads::Threads
+  PRIVATE_DEPENDS fmt::fmt)
+
+kv_binary(kv_proxy
+  SOURCES kv_proxy_main.cpp
+  DEPENDS kvproxy CLI11::CLI11)

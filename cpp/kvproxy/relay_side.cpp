@@ -1,0 +1,67 @@
+#include "kvproxy/relay_side.hpp"
+
+#include <poll.h>
+
+#include <array>
+#include <system_error>
+
+#include "base/check.hpp"
+
+namespace kvcluster::kvproxy {
+
+BytesView RelaySide::receive() {
+  // All connections share this buffer. Its size also bounds what a blocked side keeps.
+  static std::array<char, std::size_t{64} << 10U> buffer;
+  std::error_code error;
+  const std::size_t size = socket.read_some(asio::buffer(buffer), error);
+  if (error && error != asio::error::would_block) {
+    has_input_ended_ = true;
+    is_broken_ |= error != asio::error::eof;
+  }
+  return {buffer.data(), size};
+}
+
+std::size_t RelaySide::write(BytesView bytes) {
+  if (is_broken_ || bytes.empty()) return bytes.size();
+  std::error_code error;
+  const std::size_t size = socket.write_some(asio::buffer(bytes.data(), bytes.size()), error);
+  is_broken_ = error && error != asio::error::would_block;
+  return is_broken_ ? bytes.size() : size;
+}
+
+void RelaySide::send(BytesView bytes) {
+  KV_CHECK(!is_blocked(), "a blocked side must not get more bytes");
+  bytes.remove_prefix(write(bytes));
+  if (!bytes.empty()) unsent_ = bytes;
+}
+
+void RelaySide::flush() {
+  sent_ += write(BytesView(unsent_).substr(sent_));
+  if (sent_ < unsent_.size()) return;
+  Bytes().swap(unsent_);
+  sent_ = 0;
+}
+
+void RelaySide::end_output() {
+  std::error_code ignored;
+  if (!std::exchange(has_output_ended_, true))
+    socket.shutdown(asio::socket_base::shutdown_send, ignored);
+}
+
+void RelaySide::poll_error() {
+  ::pollfd request{.fd = socket.native_handle(), .events = 0, .revents = 0};
+  is_broken_ |= ::poll(&request, 1, 0) > 0 && (request.revents & POLLERR) != 0;
+}
+
+void RelaySide::close() {
+  std::error_code ignored;
+  socket.close(ignored);
+}
+
+void RelaySide::reset() {
+  std::error_code ignored;
+  socket.set_option(asio::socket_base::linger(true, 0), ignored);
+  close();
+}
+
+}  // namespace kvcluster::kvproxy

@@ -1,0 +1,3 @@
+kv_test(proxy
+  SOURCES check_result_test.cpp node_chooser_test.cpp
+  DEPENDS proxy)
