@@ -8,6 +8,11 @@ import sys
 import time
 
 
+def is_virtual() -> bool:
+    """Whether the calling thread is simulated. A simulated cluster replaces this function."""
+    return False
+
+
 def monotonic() -> float:
     """Like `time.monotonic`."""
     return time.clock_gettime(time.CLOCK_MONOTONIC)

@@ -65,6 +65,7 @@ class ClusterFaults(ClusterProcesses):
         in both directions, so no leader can be elected.
         """
         ring = list(self.ids if order is None else order)
+        self._check_links(itertools.permutations(ring, 2))
         majority = len(ring) // 2 + 1
         intact = {
             (ring[(position + step) % len(ring)], node)
@@ -98,6 +99,7 @@ class ClusterFaults(ClusterProcesses):
     def degrade(self, quality: LinkQuality, *, links: Iterable[Link] | None = None) -> None:
         """Applies a combination of link faults, replacing the previous quality of these links."""
         selected = None if links is None else list(links)
+        self._check_links(selected or ())
         self._peer_links().degrade(quality, selected)
         pairs = [f"{source} to {target}" for source, target in selected or ()]
         scope = "all links" if selected is None else f"links {format_list(pairs)}"
@@ -142,6 +144,8 @@ class ClusterFaults(ClusterProcesses):
 
     def slow_disk(self, node: int, ms: float) -> None:
         """Adds `ms` to each of the node's syncs."""
+        if ms < 0:
+            raise ValueError("a delay must not be negative")
         self._disk(node).slow(sync_ms=ms)
         self._record(node, "slow_disk", f"each sync of node {node} takes {ms} ms longer")
 
@@ -155,6 +159,8 @@ class ClusterFaults(ClusterProcesses):
 
         The node refuses writes that grow the data. If it runs out of space, it exits with code 5.
         """
+        if free_bytes < 0:
+            raise ValueError("free_bytes must not be negative")
         self._injected_before_full.setdefault(node, self.disk_counters(node).injected)
         self._disk(node).fill(free_bytes=free_bytes)
         self._record(node, "full_disk", f"disk of node {node} has {free_bytes} bytes free")
@@ -202,9 +208,16 @@ class ClusterFaults(ClusterProcesses):
         return self._disk(node).counters()
 
     def _cut(self, links: set[Link]) -> None:
+        self._check_links(links)
         self._peer_links().cut(links)
         self._cut_links |= links
         self._disconnect_lost_nodes()
+
+    def _check_links(self, links: Iterable[Link]) -> None:
+        self._peer_links()
+        for source, target in links:
+            if source == target or not {source, target} <= self._addresses.keys():
+                raise ValueError(f"there is no link from node {source} to node {target}")
 
     def _peer_links(self) -> Links:
         if len(self.ids) == 1:
@@ -212,6 +225,7 @@ class ClusterFaults(ClusterProcesses):
         return self._require_faults()
 
     def _disk(self, node: int) -> Disk:
+        self._check_caller()
         if node not in self.ids:
             raise ValueError(f"there is no node {node}")
         if node not in self._disks:

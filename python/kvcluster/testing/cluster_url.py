@@ -63,6 +63,7 @@ class ClusterUrl(ClusterHashes):
     def _client_proxy(self) -> UrlProxy: ...
 
     def _require_faults(self) -> Links:
+        self._check_caller()
         if self._links is None:
             raise ValueError("link faults are disabled: start the cluster with faults=True")
         return self._links

@@ -165,6 +165,7 @@ class ClusterView(ABC):
             Timeout: The timeout expired. The message has `what` and the state of each node.
             NodeFailed: A node exited unexpectedly.
         """
+        self._check_caller()
 
         def poll() -> T | None:
             try:
@@ -269,6 +270,10 @@ class ClusterView(ABC):
         return sorted(self._actions + self._logged_events())
 
     @abstractmethod
+    def _check_caller(self) -> None:
+        """Raises `RuntimeError` in a thread or process that cannot control the cluster."""
+
+    @abstractmethod
     def _logged_events(self) -> list[Event]: ...
 
     @abstractmethod
@@ -334,6 +339,7 @@ class ClusterView(ABC):
         return self._addresses[node]
 
     def _process(self, node: int) -> Process:
+        self._check_caller()
         self._address(node)
         return self._processes[node]
 

@@ -121,8 +121,9 @@ class LocalCluster(LocalNodes):
         """
         if self._started:
             raise ValueError("the cluster is already started: use restart() to restart a node")
-        self._started = True
         self._owner_pid = os.getpid()
+        self._check_caller()
+        self._started = True
         atexit.register(self.close)
         open_clusters.append(self)
         try:

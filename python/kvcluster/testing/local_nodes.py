@@ -9,7 +9,7 @@ from pathlib import Path
 
 from kvcluster.process.node import NodeProcess, NodeSpec, require_owner
 from kvcluster.process.timeline import Event, read_log, summary_text
-from kvcluster.testing.cluster_parts import Links, Process
+from kvcluster.testing import clock
 from kvcluster.testing.disk_faults import DiskFaults
 from kvcluster.testing.guard import Guard
 from kvcluster.testing.link_proxy import LinkProxy
@@ -106,13 +106,13 @@ class LocalNodes(LocalUrl):
         if isinstance(self._links, LinkProxy):
             self._links.set_pid(node, pid)
 
-    def _process(self, node: int) -> Process:
+    def _check_caller(self) -> None:
         require_owner(self._owner_pid)
-        return super()._process(node)
-
-    def _require_faults(self) -> Links:
-        require_owner(self._owner_pid)
-        return super()._require_faults()
+        if clock.is_virtual():
+            raise RuntimeError(
+                "a LocalCluster needs real time, but a simulated cluster is open. "
+                "Use kv_cluster and kv_sim in separate tests"
+            )
 
     def _after_exit(self, node: int) -> None:
         if self._guard is not None:

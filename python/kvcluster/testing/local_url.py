@@ -80,6 +80,7 @@ class LocalUrl(ClusterMembers):
             if self._is_closed or not self._processes:
                 raise ValueError("the cluster is not running: use url between start() and close()")
             if self._proxy is None:
+                self._check_caller()
                 self._proxy = self._start_proxy(self._choose_node)
             return self._proxy
 

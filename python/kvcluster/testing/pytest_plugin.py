@@ -175,7 +175,8 @@ def _kv_resources(
                 assert_linearizable(resources.history)
             except NotLinearizable as error:
                 resources.save_artifacts()
-                pytest.fail(f"the history is not linearizable\n{error}", pytrace=False)
+                message = f"the history is not linearizable\n{error}"
+                raise pytest.fail.Exception(message, pytrace=False) from None
         resources.check_nodes()
         if item.config.getoption("--kv-keep"):
             resources.save_artifacts()

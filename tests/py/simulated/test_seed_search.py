@@ -145,6 +145,23 @@ def test_methods_are_searched_like_functions(pytester):
     result.stdout.fnmatch_lines(["E*The timeline of seed 2:", "Seed 2 failed*"])
 
 
+HISTORY = """
+import pytest
+from kvcluster.testing import RecordedClient
+
+@pytest.mark.kv_seeds(3)
+def test_history(kv_sim, kv_history):
+    kv_sim.client().set("unrecorded", 1)
+    RecordedClient(kv_history, kv_sim.client(), process=1).get("unrecorded")
+"""
+
+
+def test_failure_in_a_teardown_has_a_timeline(pytester):
+    result = run(pytester, HISTORY)
+    result.assert_outcomes(passed=1, errors=1)
+    result.stdout.fnmatch_lines(["*not linearizable", "*test: GET unrecorded -> 1", "Replay it: *"])
+
+
 TIMED = """
 import pytest
 

@@ -133,3 +133,18 @@ def test_invalid_arguments_are_named(arguments, message):
 def test_run_without_a_random_fault_says_so():
     with pytest.warns(FaultNotFired, match="no random fault"), SimulatedCluster() as cluster:
         cluster.inject_random_faults()
+
+
+def test_timeline_keeps_the_order_within_one_instant(kv_sim):
+    client = redis.from_url(kv_sim.url)
+    client.get("n")
+    kv_sim.step_clock(1, 1)
+    kv_sim.on_command("GET").lose_request()
+    with pytest.raises(redis.ConnectionError):
+        client.get("n")
+    lines = [line.split(maxsplit=1)[1] for line in kv_sim.timeline_text(full=False).splitlines()]
+    assert lines[-3:] == [
+        "** clock of node 1 stepped by +1 s",
+        "test: GET n -> (no reply)",
+        "** request GET n lost",
+    ]

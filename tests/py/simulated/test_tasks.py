@@ -2,6 +2,7 @@
 
 import signal
 import socket
+import sys
 import threading
 import time
 from functools import partial
@@ -30,6 +31,21 @@ def test_result_raises_the_error_of_the_task(kv_sim):
         kv_sim.spawn(divmod, 1, 0).result()
     with pytest.raises(TimeoutError, match="sleep-2 still runs after 5 virtual seconds"):
         kv_sim.spawn(time.sleep, 10).result(timeout=5)
+
+
+def test_only_an_exit_with_an_error_fails_a_task(kv_sim):
+    assert kv_sim.spawn(sys.exit, 0).result() is None
+    with pytest.raises(SystemExit):
+        kv_sim.spawn(sys.exit, 1).result()
+
+
+def test_error_of_a_thread_names_the_seed(monkeypatch):
+    failures = []
+    monkeypatch.setattr(threading, "excepthook", failures.append)
+    with SimulatedCluster(1, seed=7) as cluster:
+        threading.Thread(target=divmod, args=(1, 0)).start()
+        cluster.sleep(1)
+    assert failures[0].exc_value.__notes__ == ["The thread failed with seed 7."]
 
 
 def test_error_that_nobody_reads_is_raised_at_the_end():
@@ -163,6 +179,23 @@ def test_thread_from_the_cleanup_of_a_killed_task_does_not_run(kv_sim):
     kv_sim.sleep(1)
     task.kill()
     assert not ran.wait(1)
+
+
+def test_finalizers_of_a_task_that_has_ended_report_no_error(monkeypatch):
+    def watch(seconds, owner):
+        owner.pipeline = redis.from_url(cluster.url).pipeline()
+        owner.pipeline.watch("k")  # Its finalizer sends UNWATCH.
+        time.sleep(seconds)
+
+    unraisable, local = [], threading.local()
+    monkeypatch.setattr(sys, "unraisablehook", unraisable.append)
+    with SimulatedCluster(1) as cluster:
+        cluster.spawn(watch, 0, local)
+        killed = cluster.spawn(lambda: watch(9, threading.local()))
+        cluster.sleep(1)
+        killed.kill()
+        cluster.sleep(1)
+    assert unraisable == []
 
 
 def test_restart_does_not_hide_an_error():

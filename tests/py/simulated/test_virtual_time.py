@@ -15,6 +15,8 @@ import time
 import urllib.request
 import uuid
 from concurrent.futures import ThreadPoolExecutor
+from functools import partial
+from multiprocessing.pool import ThreadPool
 from time import monotonic as imported_monotonic
 
 import pytest
@@ -23,7 +25,7 @@ import redis.asyncio
 from freezegun import freeze_time
 
 import kvcluster.asyncio
-from kvcluster import SimulatedCluster
+from kvcluster import LocalCluster, SimulatedCluster
 from kvcluster.testing import SimulationError
 
 START = 1_700_000_000
@@ -103,11 +105,43 @@ def test_thread_pool_is_simulated(kv_sim):
 def test_older_thread_keeps_real_time_and_cannot_connect():
     with ThreadPoolExecutor(1) as older:
         older.submit(int).result()
-        with SimulatedCluster(1) as cluster:
+        with pytest.raises(SimulationError, match="only threads"), SimulatedCluster(1) as cluster:
             clock, ping = older.submit(time.time), older.submit(redis.from_url(cluster.url).ping)
             older.shutdown()
     assert clock.result() > START + 10**6
     assert isinstance(ping.exception(), SimulationError)
+
+
+def test_pool_of_real_threads_passes_the_error_on():
+    with pytest.raises(SimulationError, match="use kv_cluster"), SimulatedCluster(1) as cluster:
+        with ThreadPool(1) as pool:
+            for use in (redis.from_url(cluster.url).ping, partial(cluster.kill, 1)):
+                with pytest.raises(RuntimeError, match="multiprocessing"):
+                    pool.apply_async(use).get(60)
+        assert cluster.running == [1]
+
+
+FORK = """
+import os, sys, time, redis
+from kvcluster import SimulatedCluster
+
+with SimulatedCluster() as cluster:
+    task = cluster.spawn(time.sleep, 1)
+    if os.fork() == 0:
+        ping = redis.from_url(cluster.url).ping
+        for use in (ping, cluster.kill_all, cluster.lose_next_reply, lambda: cluster.hang_disk(1)):
+            try:
+                use()
+            except RuntimeError as error:
+                print("kv_cluster" in str(error))
+        sys.exit(0)
+    print(os.wait()[1], task.result(), *cluster.running)
+"""
+
+
+def test_forked_child_is_pointed_to_kv_cluster_and_can_exit():
+    output = subprocess.check_output([sys.executable, "-c", FORK], text=True)
+    assert output.splitlines() == ["True"] * 4 + ["0 None 1 2 3"]
 
 
 def test_other_io_is_left_alone(kv_sim):
@@ -126,6 +160,12 @@ def test_other_io_is_left_alone(kv_sim):
 def test_real_cluster_stays_reachable(shared_cluster, kv_sim):
     with redis.Redis(port=shared_cluster.port(1)) as real:
         assert real.time()[0] > START + 10**6
+
+
+def test_real_cluster_is_not_controlled_in_virtual_time(shared_cluster, kv_sim):
+    for use in (shared_cluster.wait_for_leader, shared_cluster.heal, LocalCluster().start):
+        with pytest.raises(RuntimeError, match="needs real time"):
+            use()
 
 
 def test_other_clients_are_pointed_to_kv_cluster(kv_sim):

@@ -147,3 +147,25 @@ def test_settings_reach_the_nodes(cluster_type, tmp_path):
             redis.from_url(cluster.url.replace("p%40", "pa")) as other,
         ):
             other.ping()
+
+
+@pytest.mark.parametrize("fault", ["kill", "stop"])
+def test_pool_notices_the_exit_of_a_node_before_its_next_command(any_cluster, fault):
+    with any_cluster.node_client(1, socket_timeout=CALL_SECONDS) as client:
+        client.ping()
+        getattr(any_cluster, fault)(1)
+        with pytest.raises(redis.ConnectionError, match="refused"):
+            client.ping()
+
+
+def test_fault_that_would_have_no_effect_is_refused(any_cluster):
+    for inject, message in (
+        (lambda: any_cluster.cut(1, 1), "no link from node 1 to node 1"),
+        (lambda: any_cluster.cut(1, 5), "no link from node 1 to node 5"),
+        (lambda: any_cluster.delay(9, links=[(5, 1)]), "no link from node 5 to node 1"),
+        (lambda: any_cluster.ring([1, 2, 5]), "no link from node 1 to node 5"),
+        (lambda: any_cluster.slow_disk(1, -1), "not be negative"),
+        (lambda: any_cluster.fill_disk(1, free_bytes=-1), "not be negative"),
+    ):
+        with pytest.raises(ValueError, match=message):
+            inject()

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import inspect
+import os
 import random
 import re
 import sys
@@ -22,7 +23,7 @@ from kvcluster.testing.cluster_members import ClusterMembers
 from kvcluster.testing.cluster_view import Progress
 from kvcluster.testing.command_faults import FaultNotFired
 from kvcluster.testing.disk_faults import Operation, When
-from kvcluster.testing.simulated.connections import DOMAIN, PORT, Connections, node_address
+from kvcluster.testing.simulated.connections import DOMAIN, PORT, Connections, Sent, node_address
 from kvcluster.testing.simulated.interception import (
     NOT_SIMULATED,
     WALL_ORIGIN_US,
@@ -119,6 +120,7 @@ class SimulatedCluster(ClusterMembers):
         self._connections.on_command = self._random_faults.on_command
         self._needs_random_fault = True
         self._tasks: list[Task[Any]] = []
+        self._commands_before: list[int] = []  # For each action.
         self._stack = contextlib.ExitStack()
 
     def start(self) -> SimulatedCluster:
@@ -268,8 +270,10 @@ class SimulatedCluster(ClusterMembers):
 
     def timeline_text(self, *, full: bool = True) -> str:
         """Formats the faults, the nodes' events and the application's commands, by time."""
-        events = self._actions + self._logged_events()
-        return "\n".join(timeline_lines(events, self._connections.sent, full=full))
+        rows: list[Sent | Event] = list(self._connections.sent)
+        for position, action in reversed([*zip(self._commands_before, self._actions, strict=True)]):
+            rows.insert(position, action)
+        return "\n".join(timeline_lines(rows + self._logged_events(), full=full))
 
     def save_artifacts(self, destination: str | Path) -> None:
         """Saves the timeline to the directory `destination`."""
@@ -279,6 +283,20 @@ class SimulatedCluster(ClusterMembers):
     def _check_open(self) -> None:
         if SimulatedCluster.current is not self:
             raise ValueError("the simulated cluster is not open: use a with statement")
+
+    def _check_caller(self) -> None:
+        if self._addresses:
+            self._scheduler.check_turn()
+
+    def _record(self, node: int, name: str, message: str) -> None:
+        super()._record(node, name, message)
+        self._commands_before.append(len(self._connections.sent))
+
+    def _after_exit(self, node: int) -> None:
+        self._check_caller()
+        # As after the exit of a process, a pool notices the closed socket before its next command.
+        self._connections.cut_where(lambda each: each.node == node)
+        super()._after_exit(node)
 
     def _fault_count(self) -> int:
         return sum(action.name not in _NO_FAULTS for action in self._actions)
@@ -361,3 +379,7 @@ class SimulatedCluster(ClusterMembers):
 
     def _report(self) -> tuple[str, str]:
         return f"The timeline of seed {self.seed}:\n", self.timeline_text(full=False)
+
+
+# A forked child has none of the threads, so it must not close the cluster.
+os.register_at_fork(after_in_child=lambda: setattr(SimulatedCluster, "current", None))

@@ -8,5 +8,9 @@ class SimulationError(BaseException):
     """
 
 
+class OutsideSimulationError(SimulationError, RuntimeError):
+    """A real thread or process has used the simulation. A pool passes an `Exception` on."""
+
+
 class TaskKilled(Exception):  # noqa: N818
     """The task has no result, because it was killed."""

@@ -32,8 +32,9 @@ import redis.asyncio
 
 from kvcluster._core.sim import ScriptedCluster, redirect, restore_builtins, set_redirected
 from kvcluster.client import sessions
+from kvcluster.testing import clock
 from kvcluster.testing.simulated.connections import DOMAIN, Connections, Socket
-from kvcluster.testing.simulated.scheduler import STUCK_SIGNAL, Scheduler
+from kvcluster.testing.simulated.scheduler import STUCK_SIGNAL, Killed, Scheduler
 
 WALL_ORIGIN_US = ScriptedCluster.WALL_ORIGIN_MS * 1000
 NOT_SIMULATED = (
@@ -89,6 +90,7 @@ def intercepting(scheduler: Scheduler, connections: Connections, seed: int) -> I
 
         undo.callback(restore_builtins)
         _simulate_clocks(scheduler)
+        replace(clock, "is_virtual", lambda: scheduler.has_turn)
         _simulate_locks(scheduler)
         _simulate_threads(scheduler, replace)
         _simulate_sockets(connections, replace)
@@ -248,6 +250,9 @@ def _simulate_threads(scheduler: Scheduler, replace: Callable[[object, str, obje
 
     replace(threading.Thread, "start", start)
     replace(threading.Thread, "join", join)
+    # A kill also interrupts finalizers, such as the UNWATCH of a pipeline.
+    report = sys.unraisablehook
+    replace(sys, "unraisablehook", lambda raised: raised.exc_type is Killed or report(raised))
 
     def skip_in_task(original: _Original, *args: Any) -> Any:
         """A task stands for a process, so it may set handlers and alarms. No signal reaches it."""

@@ -13,13 +13,15 @@ _BEFORE, _AFTER, _LAST = 4, 10, 15
 _MAX_FAULTS = 10
 
 
-def timeline_lines(events: Sequence[Event], commands: Sequence[Sent], *, full: bool) -> list[str]:
-    """Returns all lines, or only those around the last faults and at the end."""
-    rows: list[tuple[int, Sent | Event]] = [(each.time_us, each) for each in commands]
-    rows += [
-        (round(each.time * 1e6) - WALL_ORIGIN_US, each)
-        for each in events
-        if full or each.node == 0 or is_notable(each)
+def timeline_lines(entries: Sequence[Sent | Event], *, full: bool) -> list[str]:
+    """Returns all lines, or only those around the last faults and at the end.
+
+    Entries with the same time keep their order.
+    """
+    rows = [
+        (each.time_us if isinstance(each, Sent) else round(each.time * 1e6) - WALL_ORIGIN_US, each)
+        for each in entries
+        if full or isinstance(each, Sent) or each.node == 0 or is_notable(each)
     ]
     rows.sort(key=lambda row: row[0])
     faults = [at for at, (_, row) in enumerate(rows) if isinstance(row, Event) and row.node == 0]

@@ -11,6 +11,7 @@ import ctypes
 import heapq
 import itertools
 import math
+import os
 import random
 import signal
 import sys
@@ -23,7 +24,8 @@ from dataclasses import dataclass, field
 import redis
 
 from kvcluster._core.sim import ScriptedCluster, set_redirected
-from kvcluster.testing.simulated.errors import SimulationError
+from kvcluster.testing.simulated.errors import OutsideSimulationError, SimulationError
+from kvcluster.testing.waiting import attach_note
 
 # Real seconds for which a thread may run without waiting, while others wait for their turn.
 STUCK_SECONDS = 30.0
@@ -34,6 +36,11 @@ _INTERACTIVE = {"bdb", "pydevd", "debugpy", "ipykernel", "IPython", "code", "_py
 _MAX_KILLS = 100
 # Real seconds for which Ctrl-C waits for the running thread.
 _INTERRUPT_SECONDS = 1.0
+_OUTSIDE = (
+    "only threads that the test starts after the simulated cluster can use it. Create the thread "
+    "or its ThreadPoolExecutor inside the test. For other processes and the threads of asyncio, "
+    "anyio or multiprocessing, use kv_cluster"
+)
 _thread_start, _thread_join = threading.Thread.start, threading.Thread.join
 
 
@@ -81,6 +88,7 @@ class Scheduler:
         self.is_picking = False
         self._core = core
         self._on_news = on_news
+        self._pid, self._seed = os.getpid(), seed
         self._random = random.Random(f"threads {seed}")
         self._main = self._current = _Thread(threading.current_thread(), ThreadGroup("test", 0))
         self._main.turn.acquire()
@@ -99,7 +107,7 @@ class Scheduler:
     @property
     def has_turn(self) -> bool:
         """Whether the caller is the running thread of the simulation."""
-        return self._current.thread is threading.current_thread()
+        return self._current.thread.ident == threading.get_ident() and self._pid == os.getpid()
 
     def new_group(self, name: str) -> ThreadGroup:
         number = next(self._group_numbers)
@@ -125,14 +133,19 @@ class Scheduler:
         self.check_alive()
         return is_ready is not None and bool(is_ready())
 
+    def check_turn(self) -> None:
+        """Raises in a caller outside the simulation. The test fails even if that one catches it."""
+        if self.has_turn:
+            return
+        if any(each.ident == threading.get_ident() for each in self._exited):
+            raise Killed  # A finalizer runs after the end of its thread.
+        self.failure = self.failure or OutsideSimulationError(_OUTSIDE)
+        raise OutsideSimulationError(_OUTSIDE)
+
     def check_alive(self) -> _Thread:
         """Raises unless the calling thread may continue."""
+        self.check_turn()
         me = self._current
-        if not self.has_turn:
-            raise SimulationError(
-                "only threads that the test starts after the simulated cluster can use it. "
-                "Create the thread or its pool inside the test, or use kv_cluster"
-            )
         if me.kills > _MAX_KILLS:
             self._exit(me)
             me.turn.acquire()  # Nothing releases it.
@@ -159,6 +172,9 @@ class Scheduler:
                 with contextlib.suppress(Killed):
                     self.check_alive()
                     run()
+            except Exception as error:  # pytest only warns, perhaps in a run that it does not show.
+                attach_note(error, "The thread failed with seed ", f"{self._seed}.")
+                raise
             finally:
                 self._exited.append(thread)
                 self._exit(me)
@@ -250,7 +266,8 @@ class Scheduler:
                 return
         # Python's cleanup after a thread must not run beside the next one.
         while self._exited:
-            _thread_join(self._exited.pop())
+            _thread_join(self._exited[-1])
+            self._exited.pop()
 
     def _report_stuck(self, me: _Thread) -> bool:
         """Ends the running thread, which spins or is blocked. Returns whether `me` takes over."""

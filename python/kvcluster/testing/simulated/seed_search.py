@@ -110,6 +110,8 @@ class Search:
         if run.cluster is not None and not run.cluster._fault_count():
             lines[0] += " No fault was injected."
         lines += [f"  {name}: {fault}" for name, fault in run.faults.items()]
+        if run.cluster is not None and run.failure is not None and run.failure.when == "teardown":
+            lines.append("".join(run.cluster._report()))  # The closed cluster has added no note.
         lines.append(f"Replay it: {self._replay_command(run)}")
         if os.environ.get("PYTHONHASHSEED", "random") == "random":
             lines.append(

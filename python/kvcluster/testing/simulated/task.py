@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 import threading
 from collections.abc import Callable
-from typing import Generic, TypeVar
+from typing import Any, Generic, TypeVar
 
 from kvcluster.testing.simulated.errors import TaskKilled
 from kvcluster.testing.simulated.scheduler import Killed, Scheduler, ThreadGroup
@@ -38,10 +38,13 @@ class Task(Generic[T]):
         self._record = record
         self._disconnect = disconnect
         self._error: BaseException | None = None
+        self._value: T
         self._start()
 
     def result(self, timeout: float | None = None) -> T:
         """Waits for the function, and returns its result or raises its exception.
+
+        The result of `sys.exit(0)` is None.
 
         Raises:
             TaskKilled: `kill` has ended the task.
@@ -101,13 +104,15 @@ class Task(Generic[T]):
         self._scheduler.start(threading.Thread(target=self._run, name=self.name), self._group)
 
     def _run(self) -> None:
-        error = None
+        error: BaseException | None = None
+        value: Any = None
         try:
             value = self._function()
         except Killed:
             return
         except BaseException as raised:  # This includes the outcomes of pytest.
-            error = raised
+            if not isinstance(raised, SystemExit) or raised.code not in (0, None):
+                error = raised
         self._scheduler.check_alive()  # The function may have caught `Killed`.
         self._error, self.unseen_error = error, self.unseen_error or error
         self.done = True
