@@ -20,7 +20,7 @@ from tests.py.support.docs_sandbox import Sandbox, code_blocks
 
 # Each block is identified by text that no other block contains.
 DEV, DEMO, PYTHON, SWAP = "./dev demo", "observed:", "from kvcluster", "image:"
-INSTALL, PYTEST, NODES, CLIENTS = "pip install", "kv_cluster", "build/kvstore", "build/kv_client"
+INSTALL, PYTEST, NODES, CLIENTS = "pip install", "kv_sim", "build/kvstore", "build/kv_client"
 
 
 @pytest.fixture(scope="module")
