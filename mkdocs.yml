@@ -58,6 +58,7 @@ nav:
       - Guarantees: reference/guarantees.md
       - Exceptions: reference/exceptions.md
       - Limits: reference/limits.md
+      - The proxy: reference/proxy.md
       - Expiry: reference/expiry.md
       - Differences from Redis: reference/differences.md
       - Security model: reference/security.md
@@ -83,6 +84,7 @@ nav:
   - Internals:
       - Architecture: internals/architecture.md
       - Formats: internals/format.md
+      - How the proxy moves a connection: internals/proxy.md
       - Comparison with the Raft paper: internals/raft-comparison.md
       - Testing: internals/testing.md
   - Demos and course:

@@ -125,6 +125,20 @@ namespace kvcluster {
   X(WriteOvertakesConfirmation, "a connection's next write precedes its confirmation")        \
   X(PopSentAfterHangUp, "an element is sent to a client that has hung up")                    \
   X(NonBlockingPopReturned, "a non-blocking pop is redelivered")                              \
+  /* streams of a proxy */                                                                    \
+  X(OldEpochAccepted, "a write of a proxy is applied after a later fence")                    \
+  X(ResumeBeforeFence, "a stream resumes before its node has applied the fence")              \
+  X(SavedReplyIgnored, "an applied write runs again after a move")                            \
+  X(OvertakenWriteRuns, "a write runs after a later write of its stream")                     \
+  X(OvertakenReadRuns, "a read that runs again sees a later write of its stream")             \
+  X(MissingRepliesTrusted, "a node decides a write that precedes its saved replies")          \
+  X(StateAheadOfReplies, "a frame has the state of commands that are not answered")           \
+  X(WatchRenewedByMove, "a move forgets the changes to watched keys")                         \
+  X(ResumedPopUnconfirmed, "a pop that a stream has received stays with its old node")        \
+  X(ReturnedPopReplied, "the reply of a pop stays saved after its element has returned")      \
+  X(LateSavedReply, "a saved reply grants a lock that has expired")                           \
+  X(HungUpStreamResumed, "a stream moves after its client has hung up")                       \
+  X(PartialFramePassed, "a proxy passes on a part of a frame, and then moves")                \
   /* eviction */                                                                              \
   X(FollowerReadsUnreported, "eviction ignores the reads on followers")                       \
   X(ChangedKeyEvicted, "a key is evicted although it was written after it had been sampled")  \

@@ -61,6 +61,10 @@ kv_layer(frontend
     local_node.cpp
     node_config.cpp
     presence/presence.cpp
+    proxied/framer.cpp
+    proxied/input_in_doubt.cpp
+    proxied/proxied_stream.cpp
+    proxied/stream_state.cpp
     reply/client_errors.cpp
     reply/reply_queue.cpp
     reply/usage_errors.cpp

@@ -54,6 +54,7 @@ void set_buffer_sizes(const settings::NodeOptions& options, node::Options& node)
   node.store.wal.retained_bytes = std::min(options.retained_log_bytes, budget.wal_segment_bytes);
   node.store.max_dirty_bytes = budget.dirty_page_bytes;
   node.watch_buffer_bytes = budget.watch_bytes;
+  node.saved_reply_bytes = budget.saved_reply_bytes;
 }
 
 }  // namespace

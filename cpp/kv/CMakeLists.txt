@@ -43,6 +43,7 @@ kv_layer(kv
     commands/generic/keyspace_commands.cpp
     commands/generic/kv_commands.cpp
     commands/generic/object_commands.cpp
+    commands/generic/proxy_fence.cpp
     commands/generic/scan_options.cpp
     commands/generic/sort_commands.cpp
     commands/generic/sort_options.cpp
@@ -89,8 +90,9 @@ kv_layer(kv
     machine/evaluation.cpp
     machine/executor.cpp
     machine/history_checksum.cpp
-          machine/meta.cpp
+    machine/meta.cpp
     machine/rehearsal.cpp
+    machine/saved_replies.cpp
     machine/state_machine.cpp
     meter.cpp
     rdb/crc64.cpp
@@ -134,6 +136,7 @@ kv_layer(kv
     state/session_table.cpp
     state/state_checksum.cpp
     state/pending_pops.cpp
+    state/proxy_epochs.cpp
     stream/group.cpp
     stream/references.cpp
     stream/stream.cpp

@@ -78,6 +78,12 @@ void NodeChecker::start_checks() {
   connect(readiness_, node_.http_port);
 }
 
+void NodeChecker::check_again() {
+  must_repeat_ = readiness_.is_running;
+  check_client_port();
+  connect(readiness_, node_.http_port);
+}
+
 void NodeChecker::check_client_port() { connect(client_port_, node_.client.port); }
 
 void NodeChecker::connect(Probe& probe, std::uint16_t port) {
@@ -135,7 +141,7 @@ void NodeChecker::finish(Probe& probe, proxy::CheckResult result) {
   probe.handler(std::move(result));
   if (&probe != &readiness_) return;
   if (had_passed != probe.has_passed) check_client_port();
-  if (probe.is_overdue) connect(readiness_, node_.http_port);
+  if (std::exchange(must_repeat_, false) || probe.is_overdue) connect(readiness_, node_.http_port);
 }
 
 }  // namespace kvcluster::kvproxy

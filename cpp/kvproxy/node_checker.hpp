@@ -32,8 +32,8 @@ class NodeChecker {
 
   // Starts the checks and the lookup that are due. Call it every proxy::kCheckInterval.
   void tick();
-  // Starts a check of the client port, unless one is in progress.
-  void check_client_port();
+  // Starts both checks. A check of /readyz that is in progress is followed by another one.
+  void check_again();
 
   // Requires: a check has had another outcome than kUnresolved.
   [[nodiscard]] asio::ip::tcp::endpoint client_endpoint() const;
@@ -55,6 +55,7 @@ class NodeChecker {
   void look_up();
   void on_resolved(const std::error_code& error, const net::BackgroundResolver::Results& results);
   void start_checks();
+  void check_client_port();
   void connect(Probe& probe, std::uint16_t port);
   void on_connected(Probe& probe, const std::error_code& error);
   void read_response();
@@ -69,6 +70,7 @@ class NodeChecker {
   Probe readiness_;
   Probe client_port_;
   Bytes response_;
+  bool must_repeat_ = false;  // the check of /readyz
 };
 
 }  // namespace kvcluster::kvproxy

@@ -10,9 +10,12 @@
 #include <csignal>
 #include <cstdio>
 #include <ctime>
+#include <random>
 #include <utility>
 
+#include "kv/codec/request_format.hpp"
 #include "net/ip_address.hpp"
+#include "net/tcp.hpp"
 
 namespace kvcluster::kvproxy {
 namespace {
@@ -21,6 +24,13 @@ using proxy::NodeIndex;
 
 constexpr Duration kRefusalLogInterval = std::chrono::seconds(10);
 constexpr int kBacklog = 65535;  // The kernel lowers it to net.core.somaxconn.
+
+Bytes random_id() {
+  std::random_device device;
+  Bytes id(kv::kProxyIdBytes, '\0');
+  for (char& byte : id) byte = static_cast<char>(device());
+  return id;
+}
 
 // Raises the limit on open files, and returns the number of connections that it allows.
 std::size_t fit_file_limit(const ProxyOptions& options) {
@@ -67,9 +77,7 @@ void log_line(std::string_view message) {
 }
 
 ProxyServer::ProxyServer(ProxyOptions options)
-    : options_(std::move(options)),
-      chooser_(options_.nodes, monotonic_now()),
-      hang_ups_(options_.nodes.size()) {}
+    : options_(std::move(options)), proxy_({random_id(), options_.nodes}, *this, monotonic_now()) {}
 
 Status ProxyServer::run() {
   // Process 1 of a container ignores a signal that has no handler.
@@ -86,9 +94,13 @@ Status ProxyServer::run() {
     checkers_.emplace_back(
         io_, options_.nodes[node],
         [this, node](proxy::CheckResult result) {
-          carry_out(chooser_.on_readiness(node, std::move(result), monotonic_now()));
+          proxy_.on_readiness(node, std::move(result), monotonic_now());
+          accept();
         },
-        std::bind_front(&ProxyServer::on_client_port, this, node));
+        [this, node](proxy::CheckResult result) {
+          proxy_.on_client_port(node, std::move(result), monotonic_now());
+          accept();
+        });
   }
   tick();
   while (io_.run_one() > 0) {
@@ -116,6 +128,8 @@ Status ProxyServer::listen() {
 
 void ProxyServer::tick() {
   for (NodeChecker& checker : checkers_) checker.tick();
+  proxy_.tick(monotonic_now());
+  remove_closed_relays();
   accept();
   tick_timer_.expires_after(proxy::kCheckInterval);
   tick_timer_.async_wait([this](const std::error_code&) { tick(); });
@@ -135,72 +149,41 @@ void ProxyServer::accept() {
 
 // A waiting client's write could arrive after newer ones, so a full proxy refuses clients.
 void ProxyServer::admit(asio::ip::tcp::socket client) {
-  if (counts_.open >= counts_.limit) {
+  if (relays_.size() + closing_.size() >= counts_.limit) remove_closed_relays();
+  if (relays_.size() + closing_.size() >= counts_.limit) {
     ++counts_.refused;
     const Instant now = monotonic_now();
     if (refusal_logged_at_ && now - *refusal_logged_at_ < kRefusalLogInterval) return;
     refusal_logged_at_ = now;
     return log_line(fmt::format(
-        "refused a client: the proxy has {} connections. Raise --max-connections", counts_.open));
+        "refused a client: the proxy has {} connections. Raise --max-connections", counts_.limit));
   }
-  const auto relay = std::make_shared<Relay>(static_cast<RelayOwner&>(*this), std::move(client));
-  relays_.emplace(relay.get(), relay);
-  ++counts_.open;
-  ++counts_.accepted;
-  relay->start();
-}
-
-void ProxyServer::on_client_port(NodeIndex node, proxy::CheckResult result) {
+  if (!net::configure_socket(client)) return;
   const Instant now = monotonic_now();
-  HangUps& hang_ups = hang_ups_[node];
-  if (result.outcome != proxy::Outcome::kPassed && now - hang_ups.first_at < proxy::kStoppingGrace)
-    counts_.closed += std::exchange(hang_ups.count, 0);
-  carry_out(chooser_.on_client_port(node, std::move(result), now));
+  const Instant opened_at = now - net::time_since_sending(client);
+  const proxy::ClientId id = ++counts_.accepted;
+  relays_.emplace(id, std::make_shared<Relay>(proxy_, id, std::move(client)));
+  proxy_.on_accepted(id, opened_at, now);
 }
 
-void ProxyServer::carry_out(const proxy::Decisions& decisions) {
-  for (const std::string& line : decisions.log) log_line(line);
-  for (const proxy::Eviction& eviction : decisions.evictions) {
-    for (const auto& [key, relay] : relays_) relay->evict(eviction);
-  }
-  accept();
+void ProxyServer::close(proxy::ClientId client) {
+  closing_.emplace_back(std::move(relays_.extract(client).mapped()))->close();
 }
 
-std::optional<RelayOwner::Target> ProxyServer::next_target(const std::vector<NodeIndex>& tried) {
-  const auto node = chooser_.node_to_try(tried, monotonic_now());
-  if (!node) return std::nullopt;
-  return Target{*node, checkers_[*node].client_endpoint()};
+void ProxyServer::remove_closed_relays() {
+  std::erase_if(closing_,
+                [now = monotonic_now()](const auto& relay) { return relay->finish_closing(now); });
 }
 
-// A timeout only causes a check, because a burst of clients would otherwise count as many failures.
-void ProxyServer::on_attempt(NodeIndex node, const std::error_code& error) {
-  if (!error) return chooser_.on_connected(node);
-  if (error != asio::error::connection_refused) return checkers_[node].check_client_port();
-  on_client_port(node, {proxy::Outcome::kRefused, error.message(), monotonic_now()});
-}
-
-void ProxyServer::on_closed_by_node(NodeIndex node) {
-  // A node that dies or stops closes all of its connections at once. Older hang-ups were ordinary.
-  const Instant now = monotonic_now();
-  HangUps& hang_ups = hang_ups_[node];
-  if (now - hang_ups.first_at >= proxy::kCheckTimeout) hang_ups = {.count = 0, .first_at = now};
-  ++hang_ups.count;
-}
-
-void ProxyServer::on_closed(Relay& relay, bool has_node_failed) {
-  --counts_.open;
-  if (has_node_failed) ++counts_.closed;
-  relays_.erase(&relay);
-}
-
-net::HttpResponse ProxyServer::serve_status(BytesView path) const {
+net::HttpResponse ProxyServer::serve_status(BytesView path) {
+  counts_.open = relays_.size();
   if (path == "/") return {.body = proxy::status_text(chooser_, counts_)};
   if (path == "/livez" || (path == "/readyz" && chooser_.usable_nodes() > 0))
     return {.body = "ok\n"};
   if (path == "/readyz") return {.status = 503, .body = "no node is usable\n"};
   if (path == "/metrics") {
     return {.content_type = "text/plain; version=0.0.4; charset=utf-8",
-            .body = proxy::metrics_text(chooser_, counts_)};
+            .body = proxy::metrics_text(proxy_, counts_)};
   }
   return {.status = 404,
           .body = "not found; available endpoints: /, /metrics, /livez and /readyz\n"};

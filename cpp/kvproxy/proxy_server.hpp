@@ -1,5 +1,5 @@
-// The running proxy. It accepts clients, gives the results of the checks to the NodeChooser,
-// carries out its decisions, and serves the status pages.
+// The running proxy. It accepts clients, checks the nodes, gives proxy::Proxy its sockets, and
+// serves the status pages.
 //
 // Thread-safety: one thread runs everything except the lookups of names.
 #pragma once
@@ -21,7 +21,7 @@
 #include "net/flush_queue.hpp"
 #include "net/http_server.hpp"
 #include "net/listening_socket.hpp"
-#include "proxy/node_chooser.hpp"
+#include "proxy/proxy.hpp"
 #include "proxy/status_pages.hpp"
 
 namespace kvcluster::kvproxy {
@@ -29,7 +29,7 @@ namespace kvcluster::kvproxy {
 // Writes the time and the message to standard error.
 void log_line(std::string_view message);
 
-class ProxyServer final : private RelayOwner {
+class ProxyServer final : private proxy::Ports {
  public:
   explicit ProxyServer(ProxyOptions options);
 
@@ -37,35 +37,39 @@ class ProxyServer final : private RelayOwner {
   [[nodiscard]] Status run();
 
  private:
-  // Connections that a node has closed. They count as failed if its client port then fails too.
-  struct HangUps {
-    std::uint64_t count = 0;
-    Instant first_at{};
-  };
-
   [[nodiscard]] Status listen();
   void tick();
   void accept();
   void admit(asio::ip::tcp::socket client);
-  void on_client_port(proxy::NodeIndex node, proxy::CheckResult result);
-  void carry_out(const proxy::Decisions& decisions);
-  [[nodiscard]] net::HttpResponse serve_status(BytesView path) const;
+  void remove_closed_relays();
+  [[nodiscard]] net::HttpResponse serve_status(BytesView path);
 
-  std::optional<Target> next_target(const std::vector<proxy::NodeIndex>& tried) override;
-  void on_attempt(proxy::NodeIndex node, const std::error_code& error) override;
-  void on_closed_by_node(proxy::NodeIndex node) override;
-  void on_closed(Relay& relay, bool has_node_failed) override;
+  void connect(proxy::ClientId client, proxy::NodeIndex node) override {
+    relays_.at(client)->connect(checkers_[node].client_endpoint());
+  }
+  void disconnect(proxy::ClientId client) override { relays_.at(client)->disconnect(); }
+  void send_to_node(proxy::ClientId client, BytesView bytes) override {
+    relays_.at(client)->send_to_node(bytes);
+  }
+  void send_to_client(proxy::ClientId client, BytesView bytes) override {
+    relays_.at(client)->send_to_client(bytes);
+  }
+  void close(proxy::ClientId client) override;
+  bool has_hung_up(proxy::ClientId client) override { return relays_.at(client)->has_hung_up(); }
+  void check(proxy::NodeIndex node) override { checkers_[node].check_again(); }
+  void log(std::string_view line) override { log_line(line); }
 
   ProxyOptions options_;
   net::FlushQueue flush_queue_;  // outlives the handlers in io_
   asio::io_context io_{1};
   asio::steady_timer tick_timer_{io_};
-  proxy::NodeChooser chooser_;
+  proxy::Proxy proxy_;
+  const proxy::NodeChooser& chooser_ = proxy_.chooser();
   std::deque<NodeChecker> checkers_;
-  std::vector<HangUps> hang_ups_;
   std::optional<net::ListeningSocket> listener_;
   std::unique_ptr<net::HttpServer> status_server_;
-  std::unordered_map<const Relay*, std::shared_ptr<Relay>> relays_;
+  std::unordered_map<proxy::ClientId, std::shared_ptr<Relay>> relays_;
+  std::vector<std::shared_ptr<Relay>> closing_;
   proxy::ConnectionCounts counts_;
   std::optional<Instant> refusal_logged_at_;
   bool is_accepting_ = false;

@@ -7,6 +7,7 @@
 #include <chrono>
 #include <utility>
 
+#include "kvproxy/node_checker.hpp"
 #include "net/tcp.hpp"
 
 namespace kvcluster::kvproxy {
@@ -15,12 +16,9 @@ namespace {
 using asio::ip::tcp;
 using std::chrono::seconds;
 
-// After a longer delay, the client may have sent newer writes on another connection.
-constexpr Duration kConnectTimeout = std::chrono::milliseconds(400);
-// A node treats its own pause of this length as an outage, too.
-constexpr Duration kLongWait = seconds(2);
-constexpr Duration kHalfClosedTimeout = std::chrono::minutes(1);
-constexpr std::uint32_t kMaxAttempts = 4;
+// A closed client gets this long to read more of its output, and to close its own end.
+constexpr Duration kCloseTimeout = seconds(10);
+constexpr char kTlsHandshakeRecord = 0x16;
 
 Status configure_node_socket(tcp::socket& socket) {
   // After connecting, Asio keeps asking epoll whether the socket is writable, which would cause a
@@ -42,145 +40,134 @@ Status configure_node_socket(tcp::socket& socket) {
 
 }  // namespace
 
-Relay::Relay(RelayOwner& owner, tcp::socket client)
-    : owner_(owner), client_(std::move(client)), timer_(client_.socket.get_executor()) {}
-
-void Relay::start() {
-  if (!net::configure_socket(client_.socket)) return close(/*has_node_failed=*/false);
+Relay::Relay(proxy::Proxy& proxy, proxy::ClientId id, tcp::socket client)
+    : proxy_(proxy), id_(id), client_(std::move(client)) {
   net::enable_keepalive(client_.socket, seconds(30), seconds(10), 6);
-  connect();
 }
 
-void Relay::connect() {
-  auto target = owner_.next_target(tried_);
-  if (!target && has_timed_out_) {  // The request may have been lost, so the nodes get another one.
-    tried_.clear();
-    target = owner_.next_target(tried_);
-  }
-  if (!target || attempts_ == kMaxAttempts) return close(/*has_node_failed=*/true);
-  node_index_ = target->node;
-  tried_.push_back(node_index_);
-  ++attempts_;
+// --- proxy::Ports ---
+
+void Relay::connect(const tcp::endpoint& node) {
   node_.emplace(tcp::socket(client_.socket.get_executor()));
-  node_->socket.async_connect(target->endpoint,
-                              std::bind_front(&Relay::on_connected, shared_from_this()));
-  set_timer(kConnectTimeout);
+  node_->socket.async_connect(
+      node, [self = shared_from_this(), number = ++connections_](const std::error_code& error) {
+        if (self->connections_ == number) self->on_connected(error);
+      });
 }
 
-void Relay::on_connected(std::error_code error) {
-  ++timer_number_;
-  timer_.cancel();
-  has_timed_out_ |= error == asio::error::operation_aborted;
-  owner_.on_attempt(node_index_, error);
-  if (has_client_given_up()) return close(/*has_node_failed=*/has_timed_out_);
-  if (error || !configure_node_socket(node_->socket)) return connect();
-  phase_ = Phase::kRelaying;
-  tried_ = std::vector<proxy::NodeIndex>();
-  advance();
+// A reset also discards what the kernel has not sent.
+void Relay::disconnect() {
+  if (node_) node_->reset();
+  node_.reset();
+  ++connections_;
+  is_connected_ = false;
 }
 
-// The node cannot know how long the input has waited here, so it would not drop an abandoned write.
-// The time since the handshake includes the wait in the listen queue.
-bool Relay::has_client_given_up() const {
-  return net::has_hung_up(client_.socket) &&
-         (has_timed_out_ || net::time_since_sending(client_.socket) >= kLongWait);
+void Relay::send_to_node(BytesView bytes) { node_->send(bytes); }
+
+void Relay::send_to_client(BytesView bytes) {
+  client_.send(bytes);
+  if (client_.is_blocked()) watch();
 }
 
-void Relay::advance() {
-  RelaySide& node = *node_;
-  const bool has_node_ended = node.has_input_ended() || node.is_broken();
-  const bool has_ended = has_node_ended || client_.has_input_ended() || client_.is_broken();
-  if (has_ended && !std::exchange(is_ending_, true) && !is_evicted_) {
-    set_timer(kHalfClosedTimeout);
-    if (has_node_ended) {
-      is_reported_ = true;
-      owner_.on_closed_by_node(node_index_);
-    }
-  }
-  if (client_.is_broken()) {
-    // The node gets the commands that it can take at once, and then sees the reset.
-    while (!node.is_blocked() && !node.is_broken()) {
-      const BytesView bytes = client_.receive();
-      if (bytes.empty()) break;
-      node.send(bytes);
-    }
-    node.reset();
-    return close(/*has_node_failed=*/false);
-  }
-  if (node.has_input_ended() && !client_.is_blocked()) {
-    if (node.is_broken() || is_evicted_ || node.has_output_ended())
-      return close(/*has_node_failed=*/is_evicted_);
-    client_.end_output();
-  }
-  if (client_.has_input_ended() && !node.is_blocked()) {
-    node.end_output();
-    if (client_.has_output_ended()) return close(/*has_node_failed=*/false);
-  }
-  watch(client_, node);
-  watch(node, client_);
+// Closing a socket with unread input would reset it, and the client could lose its last replies.
+void Relay::close() {
+  is_closed_ = true;
+  active_at_ = monotonic_now();
+  client_.end_output();
+  watch();
 }
 
-void Relay::watch(RelaySide& side, RelaySide& other) {
-  if (side.is_blocked())
-    await(side, tcp::socket::wait_write, side.awaits_space, [&side] { side.flush(); });
-  if (!side.has_input_ended() && !other.is_blocked()) {
-    await(side, tcp::socket::wait_read, side.awaits_input,
-          [&side, &other] { other.send(side.receive()); });
-  } else {
-    // The flag stays set, because a closed socket would report the same event again and again.
-    await(side, tcp::socket::wait_error, side.awaits_error, [&side] {
-      side.awaits_error = true;
-      side.poll_error();
+bool Relay::has_hung_up() const { return net::has_hung_up(client_.socket); }
+
+bool Relay::finish_closing(Instant now) {
+  if (now - active_at_ >= kCloseTimeout) client_.close();
+  return !client_.socket.is_open();
+}
+
+// --- events ---
+
+void Relay::on_connected(const std::error_code& error) {
+  proxy::CheckResult result{.detail = error.message(), .started_at = monotonic_now()};
+  if (error || !configure_node_socket(node_->socket)) {
+    result.outcome = error == asio::error::connection_refused ? proxy::Outcome::kRefused
+                                                              : proxy::Outcome::kUnreachable;
+  }
+  is_connected_ = result.outcome == proxy::Outcome::kPassed;
+  proxy_.on_connected(id_, std::move(result), monotonic_now());
+  watch();
+}
+
+void Relay::read_client() {
+  if (is_closed_) return void(client_.receive());
+  if (!proxy_.wants_input(id_)) return;
+  const BytesView bytes = client_.receive();
+  if (!bytes.empty()) {
+    proxy_.on_client_input(id_, bytes, bytes[0] == kTlsHandshakeRecord, monotonic_now());
+  } else if (client_.has_input_ended() && !client_.is_broken()) {
+    node_->end_output();
+    proxy_.on_client_end(id_, /*is_reset=*/false);
+  }
+}
+
+void Relay::read_node() {
+  const BytesView bytes = node_->receive();
+  if (!bytes.empty()) return proxy_.on_node_input(id_, bytes, monotonic_now());
+  if (node_->has_input_ended()) proxy_.on_node_end(id_, monotonic_now());
+}
+
+// The node gets the commands that it can take at once, and then sees the reset.
+void Relay::pass_on_reset() {
+  while (proxy_.wants_input(id_) && !node_->is_blocked() && !node_->is_broken()) {
+    const BytesView bytes = client_.receive();
+    if (bytes.empty()) break;
+    proxy_.on_client_input(id_, bytes, /*is_encrypted=*/false, monotonic_now());
+  }
+  proxy_.on_client_end(id_, /*is_reset=*/true);
+}
+
+void Relay::watch() {
+  constexpr auto kRead = tcp::socket::wait_read;
+  constexpr auto kWrite = tcp::socket::wait_write;
+  if (is_closed_ && !client_.is_blocked() && (client_.has_input_ended() || client_.is_broken()))
+    return client_.close();
+  if (!client_.socket.is_open()) return;
+  if (client_.is_blocked()) {
+    await(client_, kWrite, client_.awaits_space, [this] {
+      client_.flush();
+      active_at_ = monotonic_now();
     });
   }
+  const bool takes_input =
+      is_closed_ || (is_connected_ && !node_->is_blocked() && proxy_.wants_input(id_));
+  if (takes_input && !client_.has_input_ended()) {
+    await(client_, kRead, client_.awaits_input, [this] { read_client(); });
+  } else {
+    // The flag stays set, because a closed socket would report the same event again and again.
+    await(client_, tcp::socket::wait_error, client_.awaits_error, [this] {
+      client_.awaits_error = true;
+      client_.poll_error();
+    });
+  }
+  if (!is_connected_) return;
+  if (node_->is_blocked()) await(*node_, kWrite, node_->awaits_space, [this] { node_->flush(); });
+  if (!client_.is_blocked()) await(*node_, kRead, node_->awaits_input, [this] { read_node(); });
 }
 
 template <typename Action>
 void Relay::await(RelaySide& side, asio::socket_base::wait_type event, bool& is_waiting,
                   Action action) {
   if (std::exchange(is_waiting, true)) return;
-  side.socket.async_wait(event, [self = shared_from_this(), attempt = attempts_, &is_waiting,
+  const auto number = &side == &client_ ? std::nullopt : std::optional(connections_);
+  side.socket.async_wait(event, [self = shared_from_this(), number, &is_waiting,
                                  action](const std::error_code& error) {
-    if (self->phase_ != Phase::kRelaying || self->attempts_ != attempt) return;
-    if (error) return self->close(/*has_node_failed=*/false);
+    if (error || (number && number != self->connections_) || !self->client_.socket.is_open())
+      return;
     is_waiting = false;
-    self->was_active_ = true;
     action();
-    self->advance();
+    if (self->client_.is_broken() && !self->is_closed_) self->pass_on_reset();
+    self->watch();
   });
-}
-
-void Relay::evict(const proxy::Eviction& eviction) {
-  if (phase_ != Phase::kRelaying || node_index_ != eviction.node) return;
-  if (!std::exchange(is_evicted_, true)) set_timer(eviction.grace);
-}
-
-void Relay::set_timer(Duration delay) {
-  was_active_ = false;
-  timer_.expires_after(delay);
-  timer_.async_wait([self = shared_from_this(), number = ++timer_number_](const std::error_code&) {
-    if (number == self->timer_number_) self->on_timer();
-  });
-}
-
-void Relay::on_timer() {
-  if (phase_ == Phase::kConnecting) {
-    std::error_code ignored;
-    node_->socket.cancel(ignored);
-    return;
-  }
-  if (!is_evicted_ && was_active_) return set_timer(kHalfClosedTimeout);
-  node_->reset();  // The kernel must not deliver a write later, when the node is reachable again.
-  close(/*has_node_failed=*/is_evicted_);
-}
-
-void Relay::close(bool has_node_failed) {
-  phase_ = Phase::kClosed;
-  ++timer_number_;
-  timer_.cancel();
-  client_.close();
-  if (node_) node_->close();
-  owner_.on_closed(*this, has_node_failed && !is_reported_);
 }
 
 }  // namespace kvcluster::kvproxy

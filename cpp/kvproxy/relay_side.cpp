@@ -5,12 +5,10 @@
 #include <array>
 #include <system_error>
 
-#include "base/check.hpp"
-
 namespace kvcluster::kvproxy {
 
 BytesView RelaySide::receive() {
-  // All connections share this buffer. Its size also bounds what a blocked side keeps.
+  // All connections share this buffer.
   static std::array<char, std::size_t{64} << 10U> buffer;
   std::error_code error;
   const std::size_t size = socket.read_some(asio::buffer(buffer), error);
@@ -30,9 +28,8 @@ std::size_t RelaySide::write(BytesView bytes) {
 }
 
 void RelaySide::send(BytesView bytes) {
-  KV_CHECK(!is_blocked(), "a blocked side must not get more bytes");
-  bytes.remove_prefix(write(bytes));
-  if (!bytes.empty()) unsent_ = bytes;
+  if (!is_blocked()) bytes.remove_prefix(write(bytes));
+  unsent_ += bytes;
 }
 
 void RelaySide::flush() {
@@ -40,12 +37,13 @@ void RelaySide::flush() {
   if (sent_ < unsent_.size()) return;
   Bytes().swap(unsent_);
   sent_ = 0;
+  if (has_output_ended_) end_output();
 }
 
 void RelaySide::end_output() {
   std::error_code ignored;
-  if (!std::exchange(has_output_ended_, true))
-    socket.shutdown(asio::socket_base::shutdown_send, ignored);
+  has_output_ended_ = true;
+  if (!is_blocked()) socket.shutdown(asio::socket_base::shutdown_send, ignored);
 }
 
 void RelaySide::poll_error() {

@@ -19,10 +19,10 @@ class RelaySide {
   // Returns the bytes that have arrived, if any. They are valid until the next call on any side.
   [[nodiscard]] BytesView receive();
   // Sends as much as possible, and keeps the rest. Discards the bytes if the side is broken.
-  // Requires: !is_blocked().
   void send(BytesView bytes);
   // Continues to send the bytes that were kept.
   void flush();
+  // Half-closes the socket after the bytes that were kept.
   void end_output();
   // Checks for a reset without reading.
   void poll_error();
@@ -31,7 +31,6 @@ class RelaySide {
 
   [[nodiscard]] bool is_blocked() const { return !unsent_.empty(); }
   [[nodiscard]] bool has_input_ended() const { return has_input_ended_; }
-  [[nodiscard]] bool has_output_ended() const { return has_output_ended_; }
   // A broken side cannot send, but may still have input that arrived earlier.
   [[nodiscard]] bool is_broken() const { return is_broken_; }
 

@@ -43,10 +43,11 @@ const char* reason_phrase(int status) {
 
 Bytes render(const HttpResponse& response, bool with_body) {
   return fmt::format(
-      "HTTP/1.1 {} {}\r\nContent-Type: {}\r\nContent-Length: {}\r\n{}Cache-Control: no-store\r\n"
+      "HTTP/1.1 {} {}\r\nContent-Type: {}\r\nContent-Length: {}\r\n{}{}Cache-Control: no-store\r\n"
       "Connection: close\r\n\r\n{}",
       response.status, reason_phrase(response.status), response.content_type, response.body.size(),
-      response.status == 405 ? "Allow: GET, HEAD\r\n" : "", with_body ? response.body : "");
+      response.headers, response.status == 405 ? "Allow: GET, HEAD\r\n" : "",
+      with_body ? response.body : "");
 }
 
 Bytes error_response(int status, std::string message) {
@@ -69,11 +70,12 @@ BytesView request_path(BytesView head) {
 }
 
 // Serves a plaintext request on a node that requires TLS. Health checkers such as the kubelet
-// cannot present a certificate, so probes are answered, but they reveal only their status.
+// cannot present a certificate, so probes are answered, but without their reason.
 HttpResponse serve_probe_only(BytesView path, const HttpServer::Handler& handler) {
   if (!is_probe(path)) return {.status = 400, .body = "this node requires TLS; use https://\n"};
-  const int status = handler(path).status;
-  return {.status = status, .body = status == 200 ? "ok\n" : "not ready\n"};
+  HttpResponse response = handler(path);
+  response.body = response.status == 200 ? "ok\n" : "not ready\n";
+  return response;
 }
 
 bool has_no_space_or_control(BytesView text) {

@@ -23,6 +23,7 @@ struct HttpResponse {
   int status = 200;
   std::string content_type = "text/plain; charset=utf-8";
   std::string body;
+  std::string headers{};  // further lines, each with its CRLF
 };
 
 class HttpServer {

@@ -20,10 +20,11 @@ struct Options {
   Quota::Options quota;
   LogWriter::Options log;
   std::size_t watch_buffer_bytes = 0;  // size of the watch history; 0 disables it
-  Bytes event_classes{};               // see kv::StateMachine::set_default_event_classes()
-  Duration dump_interval{};            // see Dumps::request_if_due()
-  bool dump_at_stop = false;           // applies only to the sole member of a cluster
-  std::uint64_t seed = 0;              // for election timeouts
+  std::size_t saved_reply_bytes = std::size_t{16} << 20U;  // see kv::SavedReplies
+  Bytes event_classes{};      // see kv::StateMachine::set_default_event_classes()
+  Duration dump_interval{};   // see Dumps::request_if_due()
+  bool dump_at_stop = false;  // applies only to the sole member of a cluster
+  std::uint64_t seed = 0;     // for election timeouts
 };
 
 }  // namespace kvcluster::node

@@ -13,11 +13,15 @@ std::optional<CheckResult> parse_readiness(BytesView response, bool is_final) {
   if (!response.starts_with("HTTP/1.") || head_size == BytesView::npos)
     return CheckResult{.outcome = Outcome::kUnanswered, .detail = "no HTTP response"};
   const BytesView status = response.substr(BytesView("HTTP/1.1").size());
-  if (status.starts_with(" 200")) return CheckResult{};
+  CheckResult result;
+  const Bytes header = "\r\n" + Bytes(wire::kStreamOfferHeader) + ": ";
+  if (const std::size_t found = response.find(header); found < head_size)
+    result.offer = wire::parse_stream_offer(printable_line(response.substr(found + header.size())));
+  if (status.starts_with(" 200")) return result;
   const bool has_reason = status.starts_with(" 503") && !body.empty();
-  return CheckResult{
-      .outcome = Outcome::kNotReady,
-      .detail = has_reason ? printable_line(body) : "/readyz returned" + printable_line(status)};
+  result.outcome = Outcome::kNotReady;
+  result.detail = has_reason ? printable_line(body) : "/readyz returned" + printable_line(status);
+  return result;
 }
 
 std::string printable_line(BytesView text) {

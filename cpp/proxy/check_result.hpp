@@ -7,6 +7,7 @@
 
 #include "base/bytes.hpp"
 #include "base/time.hpp"
+#include "wire/stream_protocol.hpp"
 
 namespace kvcluster::proxy {
 
@@ -23,6 +24,7 @@ struct CheckResult {
   Outcome outcome = Outcome::kPassed;
   std::string detail;  // printable
   Instant started_at{};
+  std::optional<wire::StreamOffer> offer{};
 };
 
 // Interprets the bytes that /readyz has sent so far. Returns nullopt if they are only the beginning

@@ -10,8 +10,6 @@ namespace {
 
 // The nodes learn of a lost or a new leader within this time of each other.
 constexpr Duration kPatience = std::chrono::seconds(1);
-// The default of leader-wait-ms, after which a node fails its waiting commands.
-constexpr Duration kLongOutage = std::chrono::seconds(10);
 constexpr Duration kReasonLogInterval = std::chrono::seconds(10);
 
 }  // namespace
@@ -45,34 +43,33 @@ NodeChooser::NodeChooser(const std::vector<NodeAddress>& nodes, Instant now) : s
   for (const NodeAddress& address : nodes) nodes_.push_back({.address = address});
 }
 
-Decisions NodeChooser::on_readiness(NodeIndex node, CheckResult result, Instant now) {
+LogLines NodeChooser::on_readiness(NodeIndex node, CheckResult result, Instant now) {
   nodes_[node].readiness.record(std::move(result), now);
   return decide(node, now);
 }
 
-Decisions NodeChooser::on_client_port(NodeIndex node, CheckResult result, Instant now) {
+LogLines NodeChooser::on_client_port(NodeIndex node, CheckResult result, Instant now) {
   nodes_[node].client_port.record(std::move(result), now);
   return decide(node, now);
 }
 
-Decisions NodeChooser::decide(NodeIndex changed, Instant now) {
-  Decisions decisions;
+LogLines NodeChooser::decide(NodeIndex changed, Instant now) {
+  LogLines log;
   if (usable_nodes() > 0) usable_at_ = now;
-  log_state(changed, now, decisions);
-  const std::optional<NodeIndex> previous = in_use_;
-  in_use_ ? consider_moving(now, decisions) : choose_first(now, decisions);
-  for (NodeIndex index = 0; index < size(); ++index) {
-    Node& node = nodes_[index];
-    if (index == in_use_ || !node.may_have_connections) continue;
-    const bool may_be_stopping = node.client_port.is(Outcome::kRefused);
-    if (index != previous && !may_be_stopping && !has_failed(node)) continue;
-    node.may_have_connections = false;
-    decisions.evictions.push_back({index, may_be_stopping ? kStoppingGrace : Duration{}});
-  }
-  return decisions;
+  log_state(changed, now, log);
+  in_use_ ? consider_moving(now, log) : choose_first(now, log);
+  return log;
 }
 
-void NodeChooser::log_state(NodeIndex index, Instant now, Decisions& decisions) {
+LogLines NodeChooser::leave(std::vector<NodeIndex> excluded, std::string_view reason, Instant now) {
+  LogLines log;
+  excluded.push_back(*in_use_);
+  if (const auto best = best_node(excluded, now); best && is_usable(*best))
+    move_to(*best, reason, log);
+  return log;
+}
+
+void NodeChooser::log_state(NodeIndex index, Instant now, LogLines& log) {
   Node& node = nodes_[index];
   if (!node.is_checked()) return;
   const std::string reason = problem(index);
@@ -85,21 +82,20 @@ void NodeChooser::log_state(NodeIndex index, Instant now, Decisions& decisions) 
   // At the start, a port that does not answer is probably a mistake in the setup.
   const bool is_warning =
       !node.logged_problem && (!node.readiness.has_answer() || node.client_port.is_failing());
-  decisions.log.push_back(reason.empty()
-                              ? fmt::format("node {} is ready", name(index))
-                              : fmt::format("node {} is not usable: {}", name(index), reason));
+  log.push_back(reason.empty() ? fmt::format("node {} is ready", name(index))
+                               : fmt::format("node {} is not usable: {}", name(index), reason));
   if (is_warning && node.readiness.is(Outcome::kUnresolved)) {
-    decisions.log.push_back(fmt::format("warning: cannot resolve {}. The proxy keeps trying",
-                                        node.address.client.host));
+    log.push_back(fmt::format("warning: cannot resolve {}. The proxy keeps trying",
+                              node.address.client.host));
   } else if (is_warning && node.client_port.is_failing()) {
-    decisions.log.push_back(fmt::format(
+    log.push_back(fmt::format(
         "warning: the client port {} does not answer{} the firewall and the port in --nodes. A "
         "node that runs as redis-server uses 6379 by default",
         name(index),
         node.readiness.has_answer() ? ", but the HTTP port does. Check"
                                     : ". If the node is running, check"));
   } else if (is_warning) {
-    decisions.log.push_back(fmt::format(
+    log.push_back(fmt::format(
         "warning: the HTTP port {} does not answer, so the proxy cannot check this node. Start "
         "the node with --http-port, open the firewall, or correct --http-port",
         node.address.http().text()));
@@ -109,7 +105,7 @@ void NodeChooser::log_state(NodeIndex index, Instant now, Decisions& decisions) 
 }
 
 // Waits briefly for the preferred nodes. Otherwise every proxy would choose the fastest node.
-void NodeChooser::choose_first(Instant now, Decisions& decisions) {
+void NodeChooser::choose_first(Instant now, LogLines& log) {
   const auto best = best_node({}, now);
   if (!best) return;
   const auto is_checked = [](const Node& node) { return node.is_checked(); };
@@ -119,11 +115,11 @@ void NodeChooser::choose_first(Instant now, Decisions& decisions) {
                               : has_started();
   if (!is_settled) return;
   in_use_ = best;
-  decisions.log.push_back(fmt::format("using node {}{}", name(*best),
-                                      is_usable(*best) ? "" : ", although no node is usable"));
+  log.push_back(fmt::format("using node {}{}", name(*best),
+                            is_usable(*best) ? "" : ", although no node is usable"));
 }
 
-void NodeChooser::consider_moving(Instant now, Decisions& decisions) {
+void NodeChooser::consider_moving(Instant now, LogLines& log) {
   const Node& current = nodes_[*in_use_];
   if (current.is_usable()) return;
   const auto best = best_node({*in_use_}, now);
@@ -133,9 +129,13 @@ void NodeChooser::consider_moving(Instant now, Decisions& decisions) {
                               next.readiness.failed_during(started_at_, now) &&
                               !current.has_blocked_http_port();
   if (!current.client_port.is(Outcome::kRefused) && !has_failed(current) && !is_last_resort) return;
-  decisions.log.push_back(fmt::format("using node {} instead of {}, which is not usable: {}",
-                                      name(*best), name(*in_use_), problem(*in_use_)));
-  in_use_ = best;
+  move_to(*best, "is not usable: " + problem(*in_use_), log);
+}
+
+void NodeChooser::move_to(NodeIndex next, std::string_view reason, LogLines& log) {
+  log.push_back(
+      fmt::format("using node {} instead of {}, which {}", name(next), name(*in_use_), reason));
+  in_use_ = next;
   ++moves_;
 }
 
@@ -159,7 +159,7 @@ bool NodeChooser::is_long_outage(Instant now) const {
 
 std::optional<NodeIndex> NodeChooser::best_node(const std::vector<NodeIndex>& excluded,
                                                 Instant now) const {
-  const bool allows_blocked = !usable_at_ || is_long_outage(now);
+  const bool allows_blocked = has_no_service(now);
   std::optional<NodeIndex> blocked;
   std::optional<NodeIndex> not_ready;
   for (NodeIndex index = 0; index < size(); ++index) {
@@ -176,12 +176,13 @@ std::optional<NodeIndex> NodeChooser::best_node(const std::vector<NodeIndex>& ex
   return blocked ? blocked : not_ready;
 }
 
-std::optional<NodeIndex> NodeChooser::node_to_try(const std::vector<NodeIndex>& tried,
-                                                  Instant now) const {
-  const bool is_untried = in_use_ && std::ranges::count(tried, *in_use_) == 0;
-  if (is_untried && !nodes_[*in_use_].client_port.is_failing()) return in_use_;
-  const auto best = best_node(tried, now);
-  return !best && is_untried ? in_use_ : best;
+// A pause of the proxy fails at most the checks that were running.
+bool NodeChooser::reaches_no_node() const {
+  return std::ranges::all_of(nodes_, [](const Node& node) {
+    const Checks& checks = node.readiness;
+    return !checks.has_answer() && !node.has_blocked_http_port() && checks.failures > 2 &&
+           checks.ended_at - checks.since >= kLongOutage;
+  });
 }
 
 bool NodeChooser::has_started() const {

@@ -6,6 +6,7 @@
 // - The node refuses connections, and another one accepts them.
 // - The node has failed its checks for a second while another one was usable.
 // - No node has been ready for 10 seconds, and the HTTP port of another node seems to be blocked.
+// - The node cannot serve a stream, and another one is usable.
 //
 // The class has no clock and no randomness. It prefers the nodes in the order in which they are
 // given, so the caller shuffles them.
@@ -16,6 +17,7 @@
 #include <cstdint>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "base/endpoint.hpp"
@@ -26,8 +28,8 @@ namespace kvcluster::proxy {
 
 inline constexpr Duration kCheckInterval = std::chrono::milliseconds(250);
 inline constexpr Duration kCheckTimeout = std::chrono::seconds(1);
-// A stopping node waits for its replies for at most a second after it has stopped reading.
-inline constexpr Duration kStoppingGrace = std::chrono::seconds(3);
+// The default of leader-wait-ms, after which a node fails its waiting commands.
+inline constexpr Duration kLongOutage = std::chrono::seconds(10);
 
 using NodeIndex = std::size_t;
 
@@ -38,32 +40,18 @@ struct NodeAddress {
   [[nodiscard]] Endpoint http() const { return {client.host, http_port}; }
 };
 
-// The connections that now exist to `node` must be closed after `grace`.
-struct Eviction {
-  NodeIndex node = 0;
-  Duration grace{};
-
-  friend bool operator==(const Eviction&, const Eviction&) = default;
-};
-
-struct Decisions {
-  std::vector<std::string> log;
-  std::vector<Eviction> evictions;
-};
+using LogLines = std::vector<std::string>;
 
 class NodeChooser {
  public:
   NodeChooser(const std::vector<NodeAddress>& nodes, Instant now);
 
-  [[nodiscard]] Decisions on_readiness(NodeIndex node, CheckResult result, Instant now);
-  [[nodiscard]] Decisions on_client_port(NodeIndex node, CheckResult result, Instant now);
-  // Records that a client's connection has reached the node.
-  void on_connected(NodeIndex node) { nodes_[node].may_have_connections = true; }
+  [[nodiscard]] LogLines on_readiness(NodeIndex node, CheckResult result, Instant now);
+  [[nodiscard]] LogLines on_client_port(NodeIndex node, CheckResult result, Instant now);
+  // Moves to a usable node that is not in `excluded`, if there is one. Requires: a node is in use.
+  [[nodiscard]] LogLines leave(std::vector<NodeIndex> excluded, std::string_view reason,
+                               Instant now);
 
-  // Returns the node for a new connection that has already tried the nodes in `tried`. That is the
-  // node in use, unless it does not accept connections. Otherwise it is the likely successor.
-  [[nodiscard]] std::optional<NodeIndex> node_to_try(const std::vector<NodeIndex>& tried,
-                                                     Instant now) const;
   // Returns false while the first checks may still find a node.
   [[nodiscard]] bool has_started() const;
   [[nodiscard]] std::optional<NodeIndex> node_in_use() const { return in_use_; }
@@ -74,6 +62,19 @@ class NodeChooser {
   // A node is usable if it is ready, and its client port is not known to fail.
   [[nodiscard]] bool is_usable(NodeIndex node) const { return nodes_[node].is_usable(); }
   [[nodiscard]] std::size_t usable_nodes() const;
+  [[nodiscard]] bool has_answered(NodeIndex node) const {
+    return nodes_[node].readiness.has_answer();
+  }
+  // Such a node has died, or is stopping.
+  [[nodiscard]] bool is_refusing(NodeIndex node) const {
+    return nodes_[node].client_port.is(Outcome::kRefused);
+  }
+  // Returns true if no node has been usable for kLongOutage, or ever.
+  [[nodiscard]] bool has_no_service(Instant now) const {
+    return !usable_at_ || is_long_outage(now);
+  }
+  // Returns true if no node answers, and all of them have failed their checks for kLongOutage.
+  [[nodiscard]] bool reaches_no_node() const;
   // Returns why the node is not usable, or "" if it is.
   [[nodiscard]] std::string problem(NodeIndex node) const;
 
@@ -103,15 +104,15 @@ class NodeChooser {
     NodeAddress address;
     Checks readiness{};
     Checks client_port{};
-    bool may_have_connections = false;
     std::optional<std::string> logged_problem{};  // without digits, and empty if it was usable
     Instant logged_at{};
   };
 
-  [[nodiscard]] Decisions decide(NodeIndex changed, Instant now);
-  void log_state(NodeIndex index, Instant now, Decisions& decisions);
-  void choose_first(Instant now, Decisions& decisions);
-  void consider_moving(Instant now, Decisions& decisions);
+  [[nodiscard]] LogLines decide(NodeIndex changed, Instant now);
+  void log_state(NodeIndex index, Instant now, LogLines& log);
+  void choose_first(Instant now, LogLines& log);
+  void consider_moving(Instant now, LogLines& log);
+  void move_to(NodeIndex next, std::string_view reason, LogLines& log);
   [[nodiscard]] std::optional<NodeIndex> best_node(const std::vector<NodeIndex>& excluded,
                                                    Instant now) const;
   [[nodiscard]] bool has_failed(const Node& node) const;

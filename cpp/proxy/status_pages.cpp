@@ -44,7 +44,9 @@ std::string status_text(const NodeChooser& chooser, const ConnectionCounts& coun
   return text;
 }
 
-std::string metrics_text(const NodeChooser& chooser, const ConnectionCounts& counts) {
+std::string metrics_text(const Proxy& proxy, const ConnectionCounts& counts) {
+  const NodeChooser& chooser = proxy.chooser();
+  const Counters& counters = proxy.counters();
   std::string text;
   const auto describe = [&](std::string_view name, std::string_view help) {
     text += fmt::format("# HELP kvcluster_proxy_{0} {1}\n# TYPE kvcluster_proxy_{0} {2}\n", name,
@@ -73,7 +75,17 @@ std::string metrics_text(const NodeChooser& chooser, const ConnectionCounts& cou
   add("connections_total", "Client connections accepted.", counts.accepted);
   add("refused_connections_total", "Clients refused because the proxy was full.", counts.refused);
   add("moves_total", "Changes of the node that the proxy uses.", chooser.moves());
-  add("closed_connections_total", "Connections closed because their node failed.", counts.closed);
+  add("closed_connections_total", "Connections closed because their node failed.", counters.closed);
+  add("resumed_connections_total", "Attempts to continue a connection after its node failed.",
+      counters.resumed);
+  add("unprotected_connections_total", "Connections that were only passed through.",
+      counters.unprotected);
+  add("move_errors_total", "Commands that got an error instead of continuing after a move.",
+      counters.errors);
+  add("held_bytes", "Unanswered input and incomplete output that is kept for a move.",
+      proxy.held_bytes());
+  add("over_budget_total", "Times that a connection had too much data in flight to move.",
+      counters.released);
   return text;
 }
 

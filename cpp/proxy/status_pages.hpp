@@ -5,7 +5,7 @@
 #include <cstdint>
 #include <string>
 
-#include "proxy/node_chooser.hpp"
+#include "proxy/proxy.hpp"
 
 namespace kvcluster::proxy {
 
@@ -14,13 +14,12 @@ struct ConnectionCounts {
   std::size_t limit = 0;
   std::uint64_t accepted = 0;
   std::uint64_t refused = 0;  // because the proxy was full
-  std::uint64_t closed = 0;   // because their node failed
 };
 
 // Says which node the proxy uses, whether it can serve, and the state of each node.
 [[nodiscard]] std::string status_text(const NodeChooser& chooser, const ConnectionCounts& counts);
 
 // Returns the metrics in the Prometheus text format.
-[[nodiscard]] std::string metrics_text(const NodeChooser& chooser, const ConnectionCounts& counts);
+[[nodiscard]] std::string metrics_text(const Proxy& proxy, const ConnectionCounts& counts);
 
 }  // namespace kvcluster::proxy

@@ -36,6 +36,8 @@ class RequestBatch {
   void commit(std::uint64_t id, std::uint64_t connection, Mode mode, Index min_index = {},
               bool has_short_reply = false);
   void cancel();
+  // Inserts bytes before the request that begin() has started.
+  void prepend(BytesView bytes) { buffer_.insert(request_offset_, bytes); }
   // Requires: the last request is a read.
   void mark_last_brief() { items_.back().is_brief = true; }
   // Requires: the batch has at least two requests.

@@ -160,6 +160,11 @@ class ServiceState {
   Duration long_absence_{};
 };
 
+// A longer absence is long. A slow disk or a busy machine causes shorter ones.
+[[nodiscard]] inline Duration long_absence(Duration max_election_timeout) {
+  return std::max<Duration>(std::chrono::seconds(2), max_election_timeout);
+}
+
 // Moves the start of a period forward by `stall`, so that the stall does not count toward it.
 inline void exclude_stall(Instant& since, Instant now, Duration stall) {
   if (since < now) since = std::min(now, since + stall);

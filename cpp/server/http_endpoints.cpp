@@ -3,6 +3,7 @@
 #include <nlohmann/json.hpp>
 #include <status_page.hpp>
 
+#include "frontend/proxied/proxied_stream.hpp"
 #include "frontend/reports/status_json.hpp"
 #include "server/metrics.hpp"
 
@@ -12,10 +13,11 @@ net::HttpResponse serve_endpoint(BytesView path, const frontend::Parts& parts) {
   if (path == "/") return {.content_type = "text/html; charset=utf-8", .body = kStatusPage};
   if (path == "/healthz") return {.body = "ok\n"};
   if (path == "/readyz") {
-    if (const auto reason = frontend::not_ready_reason(parts.view)) {
-      return {.status = 503, .body = *reason + "\n"};
-    }
-    return {.body = "ok\n"};
+    const auto reason = frontend::not_ready_reason(parts.view);
+    net::HttpResponse response{.status = reason ? 503 : 200, .body = reason.value_or("ok") + "\n"};
+    if (const auto offer = frontend::stream_offer(parts.view))
+      response.headers = Bytes(wire::kStreamOfferHeader) + ": " + to_text(*offer) + "\r\n";
+    return response;
   }
   if (path == "/metrics") {
     return {.content_type = "text/plain; version=0.0.4; charset=utf-8",

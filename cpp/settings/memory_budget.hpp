@@ -36,10 +36,13 @@ struct MemoryBudget {
                                 2 * (log_backlog_bytes + peer_bytes + watch_bytes);
   // Freed memory that the allocator keeps for reuse. It holds the buffers of a few large batches.
   std::size_t allocator_reserve_bytes = std::min(total_bytes / 32, 16 * kMiB);
+  // The replies to the recent writes of proxies.
+  std::size_t saved_reply_bytes = std::min(total_bytes / 64, 32 * kMiB);
   // The active and the frozen memtable together.
-  std::size_t memtable_bytes = remaining_bytes / 8 * 5 - allocator_reserve_bytes;
+  std::size_t memtable_bytes =
+      remaining_bytes / 8 * 5 - allocator_reserve_bytes - saved_reply_bytes;
   // Buffered requests and replies.
-  std::size_t client_bytes = remaining_bytes - memtable_bytes - allocator_reserve_bytes;
+  std::size_t client_bytes = remaining_bytes - remaining_bytes / 8 * 5;
 
   // The log after the newest durable checkpoint. Startup reads its WAL segments into memory, while
   // the other shares are still unused. These two limits ensure that the segments fit.

@@ -1,5 +1,5 @@
 kv_layer(wire
   SOURCES output_buffer.cpp inline_command.cpp peer_frame.cpp peer_hello.cpp peer_message_codec.cpp
-          resp_encoder.cpp resp_parser.cpp resp_reply_parser.cpp
+          resp_encoder.cpp resp_parser.cpp resp_reply_parser.cpp stream_protocol.cpp
   DEPENDS base raft kv replica
   PRIVATE_DEPENDS fmt::fmt)

@@ -56,6 +56,15 @@ void OutputBuffer::append(const SharedOutput& range) {
   range_bytes_ += range.size();
 }
 
+void OutputBuffer::move_to(OutputBuffer& other) {
+  if (tail_.capacity() > kRetainedOutputCapacity) seal_tail();
+  for (const SharedOutput& range : ranges_) other.append(range);
+  ranges_.clear();
+  range_bytes_ = 0;
+  other.tail_ += tail_;
+  tail_.clear();
+}
+
 void OutputBuffer::seal_tail() {
   if (tail_.empty()) return;
   range_bytes_ += tail_.size();

@@ -52,6 +52,8 @@ class OutputBuffer {
   // Returns the private buffer at the end of the output. The reference stays valid.
   [[nodiscard]] Bytes& tail() { return tail_; }
   void append(const SharedOutput& range);
+  // Moves all output to the end of `other`. Requires: none of it has been consumed.
+  void move_to(OutputBuffer& other);
 
   // Returns the bytes for the next write. Short ranges are combined in `scratch`. Until consume(),
   // each result starts with the previous one, as a TLS retry requires.

@@ -54,6 +54,8 @@ class BlockedCommand {
   [[nodiscard]] bool is_popping() const { return is_pop_ && is_writing(); }
   // The mode of the client's command, whichever request is in flight.
   [[nodiscard]] Mode mode() const { return mode_; }
+  // What the command has looked up at its start, and needs to continue on another node.
+  [[nodiscard]] virtual BytesView resolved() const { return {}; }
   [[nodiscard]] std::size_t memory_bytes() const;
   // Requires: no event is being handled.
   void check_invariants() const;

@@ -1,8 +1,8 @@
 #include "frontend/blocking/blocked_read.hpp"
 
-#include <span>
 #include <utility>
 
+#include "base/codec.hpp"
 #include "frontend/request/routing.hpp"
 
 namespace kvcluster::frontend {
@@ -10,21 +10,32 @@ namespace kvcluster::frontend {
 BlockedRead::BlockedRead(const Context& context, Args args, Bytes request,
                          const kv::RequestInfo& info, Mode mode)
     : BlockedCommand(context, mode, *info.block_ms, args, std::move(request)) {
-  start(kv::awaited_keys(request_), mode, request_, redirect_slot(context.view, info.key));
+  if (const StreamHooks* const stream = context.submitter.stream()) positions_ = stream->resolved();
+  if (!resume()) positions_.clear();
+  start(kv::awaited_keys(request_), mode, positions_.empty() ? request_ : resumed_read_,
+        redirect_slot(context.view, info.key));
+}
+
+bool BlockedRead::resume() {
+  std::vector<std::uint64_t> numbers;
+  for (Decoder in(positions_); in.remaining() > 0;) numbers.push_back(in.varint());
+  return !numbers.empty() && kv::encode_resumed_read(request_, numbers, resumed_read_);
 }
 
 auto BlockedRead::on_reply(State /*from*/, kv::Reply reply, Index /*index*/) -> Action {
+  if (!positions_.empty() && is_nil(reply)) return Park{};
   const auto* const array = std::get_if<kv::Array>(&reply.value);
   if (array == nullptr) return Finish{std::move(reply)};  // a map of entries, or an error
-  std::vector<std::uint64_t> numbers;
   for (const kv::Reply& item : array->items) {
-    if (const auto* const number = std::get_if<std::int64_t>(&item.value))
-      numbers.push_back(static_cast<std::uint64_t>(*number));
+    const auto* const number = std::get_if<std::int64_t>(&item.value);
+    if (number == nullptr) continue;
+    if (&item == array->items.data()) {
+      empty_at_ = Index(static_cast<std::uint64_t>(*number));
+    } else {
+      Encoder(positions_).varint(static_cast<std::uint64_t>(*number));
+    }
   }
-  if (numbers.empty() ||
-      !kv::encode_resumed_read(request_, std::span(numbers).subspan(1), resumed_read_))
-    return Finish{kv::Reply::error("ERR malformed internal reply")};
-  empty_at_ = Index(numbers.front());
+  if (!resume()) return Finish{kv::Reply::error("ERR malformed internal reply")};
   return Park{};
 }
 

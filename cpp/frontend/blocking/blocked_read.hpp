@@ -12,11 +12,16 @@ class BlockedRead final : public BlockedCommand {
   BlockedRead(const Context& context, Args args, Bytes request, const kv::RequestInfo& info,
               Mode mode);
 
+  [[nodiscard]] BytesView resolved() const override { return positions_; }
+
  private:
+  // Encodes resumed_read_. Returns false if positions_ does not fit the command.
+  [[nodiscard]] bool resume();
   Action on_reply(State from, kv::Reply reply, Index index) override;
   Action on_event(Event event) override;
   [[nodiscard]] Action read_locally() const;
 
+  Bytes positions_;  // two varints for each stream
   Bytes resumed_read_;
   Index empty_at_;
 };

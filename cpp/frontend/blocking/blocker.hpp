@@ -46,6 +46,7 @@ class Blocker {
   [[nodiscard]] bool may_write() const { return active() && command_->mode() == Mode::kWrite; }
   [[nodiscard]] bool is_writing() const { return active() && command_->is_writing(); }
   [[nodiscard]] bool is_popping() const { return active() && command_->is_popping(); }
+  [[nodiscard]] BytesView resolved() const { return active() ? command_->resolved() : BytesView(); }
   [[nodiscard]] std::size_t memory_bytes() const { return active() ? command_->memory_bytes() : 0; }
 
  private:

@@ -340,7 +340,10 @@ void Clients::close_all() {
   parts_.pops.forget_request();
   passwords_.writes().forget_request();
   arguments_.writes().forget_request();
-  for (const auto& [id, client] : clients_) client->socket->close_after_flush();
+  for (const auto& [id, client] : clients_) {
+    client->connection.on_node_failed();
+    client->socket->close_after_flush();
+  }
 }
 
 }  // namespace kvcluster::frontend

@@ -124,10 +124,14 @@ void WaitingClients::check_waits() {
   const NodeView& view = parts_.view;
   KeyWaits& waits = parts_.key_waits;
   const Instant now = view.now();
-  if (!parts_.listeners.watches.empty()) {
-    const bool notify_progress = now >= next_progress_notification_;
-    if (notify_progress) next_progress_notification_ = now + kProgressInterval;
-    push_changes(notify_progress);
+  const bool notify_progress = now >= next_progress_notification_;
+  if (notify_progress) next_progress_notification_ = now + kProgressInterval;
+  if (!parts_.listeners.watches.empty()) push_changes(notify_progress);
+  if (notify_progress) {  // The output of a blocked stream tells its proxy the applied index.
+    ConnectionIds streams = waits.all();
+    std::erase_if(streams,
+                  [&](std::uint64_t id) { return !host_.find(id)->connection.client().is_stream; });
+    for_each(streams, [](Connection& /*connection*/) {});
   }
   for_each(waits.take_timed_out(now),
            [](Connection& connection) { connection.blocker().on_timer(); });

@@ -87,6 +87,7 @@ void log_in(AccessControl& access, ClientState& client, const ReplyQueue& queue,
   client.permissions = access.permissions_for(user);
   client.user_revision = access.find(user)->revision();
   client.login_confirmed = false;
+  client.password.reset();
   client.first_reply = queue.next_number();
 }
 

@@ -38,6 +38,7 @@ std::optional<Reply> authenticate(const CommandCall& call, BytesView user, Bytes
     }
     log_in(access, call.client, call.queue, user);
     call.client.login_confirmed = is_current;
+    if (call.client.is_stream) call.client.password = password;
     return std::nullopt;
   }
   constexpr std::size_t kMaxNameBytes = 128;
@@ -170,7 +171,9 @@ Reply run_reset(const CommandCall& call, AccessControl& access, Listeners& liste
   listeners.remove(client);
   const ClientState old = std::exchange(client, ClientState());
   client.id = old.id;
+  client.is_stream = old.is_stream;
   client.address = old.address;
+  client.local_address = old.local_address;
   client.connected_at = old.connected_at;
   client.last_used = old.last_used;
   client.library_name = old.library_name;

@@ -64,8 +64,8 @@ void submit_data_command(const CommandCall& call, Blocker& blocker, Listeners& l
     return call.send_error(*error);
   Bytes& buffer = call.submitter.begin_request();
   const std::size_t begin = buffer.size();
-  const auto info = kv::encode_blocking_request(args, call.options.limits, buffer,
-                                                caller_of(call.view, listeners, call.client));
+  auto info = kv::encode_blocking_request(args, call.options.limits, buffer,
+                                          caller_of(call.view, listeners, call.client));
   if (!info) {
     call.batch.cancel();
     close_if_http(call);
@@ -90,7 +90,8 @@ void submit_data_command(const CommandCall& call, Blocker& blocker, Listeners& l
     track_reads(call, *info, listeners);
     track_replay(call, BytesView(buffer).substr(begin), listeners.watches);
   }
-  if (info->block_ms) {
+  StreamHooks* const stream = call.submitter.stream();
+  if (info->block_ms && (stream == nullptr || stream->may_block(*info))) {
     Bytes request = buffer.substr(begin);
     call.batch.cancel();
     if (info->is_write) return blocker.start<BlockedWrite>(args, std::move(request), *info);

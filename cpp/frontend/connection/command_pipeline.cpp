@@ -41,7 +41,7 @@ void expire_one_shot_modes(const CommandCall& call, Listeners& listeners) {
 CommandPipeline::CommandPipeline(Parts& parts, ClientState& client, ReplyQueue& queue,
                                  CommandRecorder& recorder, RequestSubmitter& submitter,
                                  CatchUp& catch_up, Blocker& blocker, FlowControl& flow,
-                                 Login& login)
+                                 Login& login, const PopDelivery& pops)
     : parts_(parts),
       client_(client),
       queue_(queue),
@@ -51,6 +51,7 @@ CommandPipeline::CommandPipeline(Parts& parts, ClientState& client, ReplyQueue& 
       blocker_(blocker),
       flow_(flow),
       login_(login),
+      pops_(pops),
       parser_(limits_before_auth(options_.client_limits)) {}
 
 bool CommandPipeline::is_between_pipelines() const {
@@ -72,20 +73,11 @@ std::size_t CommandPipeline::feed(BytesView input) {
     const std::size_t submitted = submitter_.request_bytes();
     update_parser_limits();
     const auto outcome = parser_.parse(input.substr(used));
-    if (outcome == wire::RespParser::Outcome::kCommand && !admit_and_record(parser_.args())) break;
+    const bool is_complete = outcome != wire::RespParser::Outcome::kNeedMore;
+    if (is_complete && !run(outcome)) break;
     used += parser_.consumed();
-    if (outcome == wire::RespParser::Outcome::kNeedMore) break;
-    if (outcome == wire::RespParser::Outcome::kTooLarge) {
-      const BytesView name = parser_.dropped_name();
-      const auto attribution = recorder_.attribute_errors_to({&name, 1});
-      client_.transaction.on_command(name);
-      client_.transaction.mark_failed();
-      submitter_.send_error(kv::request_too_large(options_.limits), LimitKind::kRequestSize);
-    } else if (outcome == wire::RespParser::Outcome::kError) {
-      ++parts_.stats.counters.protocol_errors;
-      submitter_.send_error(parser_.error(), parser_.exceeded_limit());
-      client_.close(CloseReason::kProtocolError);
-    }
+    if (stream_) stream_->consume(parser_.consumed());
+    if (!is_complete) break;
     // Only commands that submit no request are timed. The pipeline depth limits the others.
     if (submitter_.request_bytes() == submitted) flow_.yield_if_over_time_budget();
   }
@@ -94,9 +86,57 @@ std::size_t CommandPipeline::feed(BytesView input) {
   return used;
 }
 
-bool CommandPipeline::admit_and_record(Args args) {
+bool CommandPipeline::run(wire::RespParser::Outcome outcome) {
+  using enum wire::RespParser::Outcome;
+  const bool is_first = std::exchange(is_first_command_, false);
+  if (stream_) stream_->begin_command(parser_.consumed());
+  if (outcome != kCommand) {
+    refuse_input(outcome);
+    if (stream_ && outcome != kEmpty) stream_->end_command(/*is_valid=*/false);
+    return true;
+  }
+  const Args args = parser_.args();
+  if (is_first && args.size() == 2 && args[0] == wire::kStreamCommand) {
+    open_stream(args[1]);
+    return true;
+  }
   login_.load_users();
   if (client_.is_closing()) return false;
+  if (!stream_) return admit_and_record(args);
+  const ProxiedStream::Admission admission = stream_->admit(args);
+  if (admission != ProxiedStream::Admission::kAdmitted)
+    return admission == ProxiedStream::Admission::kHandled;
+  const bool is_done = admit_and_record(args);
+  is_done ? stream_->end_command(/*is_valid=*/true) : stream_->suspend_command();
+  return is_done;
+}
+
+void CommandPipeline::refuse_input(wire::RespParser::Outcome outcome) {
+  if (outcome == wire::RespParser::Outcome::kTooLarge) {
+    const BytesView name = parser_.dropped_name();
+    const auto attribution = recorder_.attribute_errors_to({&name, 1});
+    client_.transaction.on_command(name);
+    client_.transaction.mark_failed();
+    submitter_.send_error(kv::request_too_large(options_.limits), LimitKind::kRequestSize);
+  } else if (outcome == wire::RespParser::Outcome::kError) {
+    ++parts_.stats.counters.protocol_errors;
+    submitter_.send_error(parser_.error(), parser_.exceeded_limit());
+    client_.close(CloseReason::kProtocolError);
+  }
+}
+
+void CommandPipeline::open_stream(BytesView hello) {
+  if (auto decoded = wire::decode_stream_hello(hello)) {
+    stream_ = std::make_unique<ProxiedStream>(
+        ProxiedStream::Context{parts_, client_, queue_, recorder_, pops_, submitter_, blocker_},
+        *std::move(decoded));
+    return;
+  }
+  submitter_.send_error("ERR Protocol error: this node does not support the proxy's version");
+  client_.close(CloseReason::kProtocolError);
+}
+
+bool CommandPipeline::admit_and_record(Args args) {
   const CommandCall call{args,   client_,   parts_.view, options_, parts_.batch,
                          queue_, recorder_, submitter_,  catch_up_};
   if (!flow_.admit(call)) return false;
@@ -115,7 +155,7 @@ bool CommandPipeline::admit_and_record(Args args) {
   const Status charged = charge_arguments(parts_.view, args.size(), parser_.consumed(), may_keep);
   if (!charged) {
     reject(call, kv::Reply::error(charged.error()));
-  } else if (login_.admit(call, command)) {
+  } else if (login_.admit(call, command) && (!stream_ || stream_->may_run(call, command))) {
     route(call, local);
   }
   if (catch_up_.pending()) return false;

@@ -41,6 +41,10 @@ std::size_t Connection::feed(BytesView input) {
 void Connection::on_output() {
   pops_.on_output();
   if (submitter_.loading_error()) leave_unavailable_node();
+  ProxiedStream* const stream = pipeline_.stream();
+  if (stream == nullptr) return;
+  stream->flush();
+  if (is_finished()) stream->end(*client_.close_reason());
 }
 
 // Libraries retry on the same connection after LOADING, so it closes as soon as the client has the
@@ -57,6 +61,7 @@ void Connection::complete(replica::Completion&& completion) {
       queue_.pending_at(queue_.full_number(completion.id, kReplyNumberMask));
   if (connection_of(completion.id) != client_.id || waiting == nullptr) return;
   waiting->execution_time += completion.execution_time;
+  if (pipeline_.stream() != nullptr) pipeline_.stream()->on_completion(completion);
   login_.on_completion(completion, *waiting);
   deliver(std::move(completion));
 }
@@ -99,6 +104,7 @@ void Connection::deliver(replica::Completion&& completion) {
     if (waiting.is_script || waiting.is_write) consume_script_traces(completion);
   } else if (completion.outcome == kUncertain) {
     ++parts_.stats.counters.uncertain;
+    if (pipeline_.stream() != nullptr) pipeline_.stream()->on_outage();
     if (!client_.understands_kv_errors) {
       queue_.discard_from(id, kReplyNumberMask);
       close(CloseReason::kUnknownOutcome);

@@ -61,6 +61,11 @@ class Connection {
   void close_at_next_write() { flow_.close_at_next_write(); }
   [[nodiscard]] bool is_finished() const;
   void on_closed() { pops_.on_closed(); }
+  // Tells the proxy of a stream that the node closes the socket although the client is not at
+  // fault.
+  void on_node_failed() {
+    if (pipeline_.stream() != nullptr) pipeline_.stream()->end(CloseReason::kNodeUnavailable);
+  }
 
   [[nodiscard]] const ClientState& client() const { return client_; }
   [[nodiscard]] const FlowControl& flow() const { return flow_; }
@@ -107,7 +112,7 @@ class Connection {
   FlowControl flow_{parts_, client_, queue_, pops_, submitter_, blocker_};
   Login login_{parts_, client_, queue_, blocker_, watcher_};
   CommandPipeline pipeline_{parts_,    client_,  queue_, recorder_, submitter_,
-                            catch_up_, blocker_, flow_,  login_};
+                            catch_up_, blocker_, flow_,  login_,    pops_};
   Ending ending_ = Ending::kNone;
 };
 

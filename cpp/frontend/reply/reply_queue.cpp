@@ -34,7 +34,7 @@ ReplyQueue::Entry& ReplyQueue::add() {
 }
 
 Bytes& ReplyQueue::add_ready() {
-  if (empty()) return out_.tail();
+  if (empty()) return out_->tail();
   Entry& added = add();
   added.ready = true;
   open_ = &added;
@@ -49,7 +49,7 @@ Bytes& ReplyQueue::add_message() {
 }
 
 void ReplyQueue::add_message(const wire::SharedOutput& message) {
-  if (empty() || first_unsent() >= message_fence_) return out_.append(message);
+  if (empty() || first_unsent() >= message_fence_) return out_->append(message);
   Entry& added = add();
   added.ready = true;
   added.message = message;
@@ -77,7 +77,7 @@ Bytes& ReplyQueue::fill(std::uint64_t number, std::uint64_t mask) {
   Entry& found = entry_at(full);
   KV_CHECK(!found.ready, "the reply queue entry is already filled");
   found.ready = true;
-  if (full == head_ && full < discard_from_) return out_.tail();
+  if (full == head_ && full < discard_from_) return out_->tail();
   open_ = &found;
   return found.reply;
 }
@@ -86,9 +86,9 @@ void ReplyQueue::flush_ready(std::uint64_t last) {
   account_open_entry();
   while (!empty() && head_ <= last && entry_at(head_).ready) {
     Entry& first = entry_at(head_);
-    if (head_ < discard_from_) out_.tail().append(first.reply);
+    if (head_ < discard_from_) out_->tail().append(first.reply);
     if (first.message.size() > 0) {
-      if (head_ < discard_from_) out_.append(first.message);
+      if (head_ < discard_from_) out_->append(first.message);
       referenced_bytes_ -= std::exchange(first.message, {}).size();
     }
     held_bytes_ -= first.reply.size();

@@ -30,6 +30,8 @@ enum class ReplyKind : std::uint8_t {
 // A request id consists of the connection id and the low 24 bits of the reply number.
 inline constexpr unsigned kReplyNumberBits = 24;
 inline constexpr std::uint64_t kReplyNumberMask = (std::uint64_t{1} << kReplyNumberBits) - 1;
+// Of the request IDs of connection 0, this one has no receiver, and OwnWrites uses the next two.
+inline constexpr std::uint64_t kUnawaitedRequestId = kReplyNumberMask - 2;
 [[nodiscard]] constexpr std::uint64_t connection_of(std::uint64_t request_id) {
   return request_id >> kReplyNumberBits;
 }
@@ -57,7 +59,13 @@ class ReplyQueue {
   };
 
   // Ready replies are appended to `out`, which must outlive the queue.
-  explicit ReplyQueue(wire::OutputBuffer& out) : out_(out) {}
+  explicit ReplyQueue(wire::OutputBuffer& out) : socket_(out) {}
+
+  // From now on, ready replies collect in `staged`. Its owner moves them to the result.
+  [[nodiscard]] wire::OutputBuffer& stage_in(wire::OutputBuffer& staged) {
+    out_ = &staged;
+    return socket_;
+  }
 
   [[nodiscard]] bool empty() const { return head_ == tail_; }
   // The number of replies that are pending or queued after a pending one.
@@ -70,10 +78,12 @@ class ReplyQueue {
     return held_bytes_ + referenced_bytes_ + (open_ == nullptr ? 0 : open_->reply.size());
   }
 
-  [[nodiscard]] std::size_t output_bytes() const { return out_.size(); }
-  [[nodiscard]] std::uint64_t written_bytes() const { return out_.consumed(); }
+  [[nodiscard]] std::size_t output_bytes() const {
+    return socket_.size() + (out_ == &socket_ ? 0 : out_->size());
+  }
+  [[nodiscard]] std::uint64_t written_bytes() const { return socket_.consumed(); }
   // Whether the client can no longer receive anything.
-  [[nodiscard]] bool is_output_closed() const { return out_.is_closed(); }
+  [[nodiscard]] bool is_output_closed() const { return socket_.is_closed(); }
   // The part of held_bytes() that is shared with other connections.
   [[nodiscard]] std::size_t referenced_bytes() const { return referenced_bytes_; }
   // Excludes the output buffer and referenced_bytes().
@@ -87,7 +97,7 @@ class ReplyQueue {
   // the message before the next call on this queue.
   [[nodiscard]] Bytes& between_replies() {
     account_open_entry();
-    return out_.tail();
+    return out_->tail();
   }
   // Like between_replies(), but ordered after the replies queued before the last fence_messages().
   [[nodiscard]] Bytes& add_message();
@@ -133,7 +143,8 @@ class ReplyQueue {
   // Adds the size of the most recently returned buffer to held_bytes_.
   void account_open_entry();
 
-  wire::OutputBuffer& out_;
+  wire::OutputBuffer& socket_;
+  wire::OutputBuffer* out_ = &socket_;
   std::vector<Entry> ring_;  // size: 0 or a power of two
   std::uint64_t head_ = 0;
   std::uint64_t tail_ = 0;

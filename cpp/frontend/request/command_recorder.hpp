@@ -38,6 +38,7 @@ class CommandRecorder {
   void mark_executed() { current_.executed = true; }
   // Counts an error that is the immediate reply to the current command.
   void record_failure(BytesView error, LimitKind limit);
+  [[nodiscard]] bool has_failed() const { return current_.failed; }
   // Counts `reply` if it is an error, or else the errors among its elements, as in an EXEC reply.
   // `id` is the request of a pending reply, or nullopt for an immediate one.
   void count_errors(const kv::Reply& reply, std::optional<std::uint64_t> id = {});

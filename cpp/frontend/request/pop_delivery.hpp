@@ -39,6 +39,7 @@ class PopDelivery {
   }
   // Returns true if the write at `index` follows a pop whose element may still be returned.
   [[nodiscard]] bool is_unconfirmed_at(Index index) const;
+  [[nodiscard]] bool has_hung_up() const { return has_hung_up_(); }
   [[nodiscard]] bool is_stopping() const { return ledger_.is_stopping(); }
 
  private:

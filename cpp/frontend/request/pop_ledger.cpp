@@ -124,8 +124,7 @@ void PopLedger::submit_settlement(Instant now) {
 
 std::uint64_t PopLedger::commit_request(std::uint64_t connection,
                                         replica::RequestBatch::Mode mode) {
-  // The last two request IDs of connection 0 belong to instances of OwnWrites.
-  const std::uint64_t id = ++request_count_ % (kReplyNumberMask - 1);
+  const std::uint64_t id = ++request_count_ % kUnawaitedRequestId;
   batch_.commit(id, connection, mode, Index{}, /*has_short_reply=*/true);
   return id;
 }

@@ -30,7 +30,13 @@ void RequestSubmitter::send(const kv::Reply& reply) {
   if (!is_silent()) wire::encode_reply(reply, client_.version, queue_.add_ready());
 }
 
+// An overload is no reason to leave this node.
+void RequestSubmitter::report_outage(BytesView error, LimitKind limit) {
+  if (stream_ != nullptr && limit == LimitKind::kNone && is_retryable(error)) stream_->on_outage();
+}
+
 void RequestSubmitter::send_error(BytesView text, LimitKind limit) {
+  report_outage(text, limit);
   if (must_not_fail_ && is_retryable(text)) {
     client_.close(CloseReason::kNodeUnavailable);
     client_.paused_until = std::max(client_.paused_until, client_.connected_at + kUnavailableGrace);
@@ -90,9 +96,12 @@ std::uint64_t RequestSubmitter::submit(Mode mode, ReplyQueue::PendingReply waiti
 }
 
 void RequestSubmitter::commit(std::uint64_t id, Mode mode, bool has_short_reply) {
+  if (stream_ != nullptr && !stream_->prepare(id, mode)) return;
   batch_.commit(id, client_.id, mode, mode == Mode::kLocalRead ? client_.min_index : Index{},
                 has_short_reply);
-  if (mode == Mode::kWrite) pops_.on_write();
+  if (mode != Mode::kWrite) return;
+  if (stream_ != nullptr) stream_->on_write();
+  pops_.on_write();
 }
 
 void RequestSubmitter::transform(std::uint64_t id, Transform function) {
@@ -111,6 +120,7 @@ kv::Reply RequestSubmitter::resolve(replica::Completion&& completion,
   // A read returns LOADING on a node that needs repair. From a write, it is a script's own error.
   if (auto* const error = std::get_if<kv::ErrorReply>(&reply.value);
       error != nullptr && replied && !waiting.is_write && is_visible(waiting)) {
+    if (!waiting.is_script) report_outage(error->text, reply.limit);
     check_loading(error->text, /*is_write=*/false);
   }
   if (waiting.kind == ReplyKind::kTransformed) {
@@ -124,6 +134,8 @@ kv::Reply RequestSubmitter::resolve(replica::Completion&& completion,
 }
 
 kv::Reply RequestSubmitter::adapt_error(kv::Reply error, const ReplyQueue::PendingReply& waiting) {
+  if (waiting.kind != ReplyKind::kCatchUp)
+    report_outage(std::get<kv::ErrorReply>(error.value).text, error.limit);
   if (!client_.understands_kv_errors && may_resend_pipeline(waiting.is_write))
     error = as_loading(std::move(error));
   if (is_visible(waiting))

@@ -21,6 +21,25 @@ namespace kvcluster::frontend {
 
 using Mode = replica::RequestBatch::Mode;
 
+// What the stream of a proxy adds to the requests of its connection (proxied/proxied_stream.hpp).
+class StreamHooks {
+ public:
+  // Returns false if the command must not wait, because its request will be replaced. Otherwise
+  // deducts the time that the command has waited on earlier nodes.
+  [[nodiscard]] virtual bool may_block(kv::RequestInfo& info) = 0;
+  // What the current command has resolved on earlier nodes. See BlockedCommand::resolved().
+  [[nodiscard]] virtual BytesView resolved() const = 0;
+  // Tags the open request of the batch. Returns false if it has replaced and committed it instead.
+  [[nodiscard]] virtual bool prepare(std::uint64_t id, Mode mode) = 0;
+  // Called after a write was added to the batch.
+  virtual void on_write() = 0;
+  // An outage is about to fail a command.
+  virtual void on_outage() = 0;
+
+ protected:
+  ~StreamHooks() = default;
+};
+
 class RequestSubmitter {
  public:
   using Transform = std::function<kv::Reply(kv::Reply)>;
@@ -70,6 +89,12 @@ class RequestSubmitter {
       std::uint64_t id, const ReplyQueue::PendingReply& waiting, const kv::Reply& reply,
       absl::FunctionRef<void()> on_filled = [] {});
 
+  void set_stream(StreamHooks& stream) { stream_ = &stream; }
+  // Returns nullptr for a direct connection.
+  [[nodiscard]] StreamHooks* stream() const { return stream_; }
+  // The following commands get no replies, whatever CLIENT REPLY says.
+  void set_muted(bool is_muted) { is_muted_ = is_muted; }
+
   void begin_pipeline() {
     writes_in_pipeline_ = 0;
     loading_error_.reset();
@@ -93,11 +118,12 @@ class RequestSubmitter {
   static constexpr std::size_t kRequestOverheadBytes = 512;
 
   [[nodiscard]] bool is_silent() const {
-    return client_.reply_mode != ReplyMode::kOn || queue_.is_output_closed();
+    return client_.reply_mode != ReplyMode::kOn || is_muted_ || queue_.is_output_closed();
   }
   // `is_write` describes the command that failed.
   [[nodiscard]] bool may_resend_pipeline(bool is_write) const;
   void check_loading(Bytes& error, bool is_write);
+  void report_outage(BytesView error, LimitKind limit);
 
   NodeView& view_;
   replica::RequestBatch& batch_;
@@ -107,11 +133,13 @@ class RequestSubmitter {
   ClientState& client_;
   ReplyQueue& queue_;
   CommandRecorder& recorder_;
+  StreamHooks* stream_ = nullptr;
   std::map<std::uint64_t, Transform> transforms_;  // by request id
   std::size_t request_bytes_ = 0;                  // size of the requests in flight
   std::size_t requests_ = 0;                       // in flight
   std::size_t writes_in_pipeline_ = 0;
   std::optional<std::string> loading_error_;
+  bool is_muted_ = false;
   bool is_throttled_ = false;
   bool awaits_reply_ = false;
   bool has_written_ = false;

@@ -76,6 +76,8 @@ struct ClientState {
   // request checks that they have not changed.
   bool login_confirmed = false;
   std::uint64_t first_reply = 0;  // the reply number of the first command under this login
+  bool is_stream = false;         // of a proxy, which repeats the login after a move
+  std::optional<Bytes> password;  // of the login, kept only for a stream
   std::string name;               // CLIENT SETNAME
   std::string library_name;
   std::string library_version;

@@ -20,7 +20,15 @@ enum class CloseReason : std::uint8_t {
   kNodeStopping,
   kNodeUnavailable,
   kLongAbsence,
+  kNotResumed,
 };
+
+// Returns true if another node could continue the connection.
+[[nodiscard]] constexpr bool is_outage(CloseReason reason) {
+  using enum CloseReason;
+  return reason == kUnknownOutcome || reason == kPopReturned || reason == kNodeStopping ||
+         reason == kNodeUnavailable || reason == kLongAbsence;
+}
 
 [[nodiscard]] constexpr std::string_view describe(CloseReason reason) {
   constexpr std::string_view kTexts[] = {
@@ -36,6 +44,7 @@ enum class CloseReason : std::uint8_t {
       "this node is stopping",
       "this node cannot serve",
       "the cluster has served without this node",
+      "the stream of a proxy cannot continue after its move",
   };
   return kTexts[std::to_underlying(reason)];
 }

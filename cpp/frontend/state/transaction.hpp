@@ -72,6 +72,8 @@ class Transaction {
   // Requires: no WATCH is waiting for its reply.
   [[nodiscard]] bool has_failed_watch() const;
   [[nodiscard]] std::span<const kv::Watched> watched() const { return watched_; }
+  // Only the revisions and the expiry times may be changed.
+  [[nodiscard]] std::span<kv::Watched> watched() { return watched_; }
 
   // Keys that CLIENT TRACKING starts to track at EXEC.
   void track_at_exec(BytesView key);

@@ -31,7 +31,8 @@ constexpr std::uint8_t kDatabaseTag = 0xF0;  // greater than every Operation val
 
 constexpr char kUserTag = '\xEF';
 constexpr char kAclCheckTag = '\xEE';
-static_assert(static_cast<std::uint8_t>(kAclCheckTag) > std::to_underlying(Operation::kMax));
+constexpr char kStreamTag = '\xED';
+static_assert(static_cast<std::uint8_t>(kStreamTag) > std::to_underlying(Operation::kMax));
 
 void put_user(BytesView user, Bytes& out) {
   if (user.empty()) return;
@@ -107,7 +108,31 @@ void encode(const AclCheck& check, Bytes& out) {
   encoder.varint(2 * check.revision.value() + (check.with_credentials ? 1 : 0));
 }
 
+void encode(const StreamTag& tag, Bytes& out) {
+  out.push_back(kStreamTag);
+  Encoder encoder(out);
+  encoder.raw(tag.proxy);
+  encoder.varint(tag.epoch);
+  encoder.varint(tag.stream);
+  encoder.varint(2 * tag.position + (tag.is_blocking ? 1 : 0));
+  encoder.bytes(tag.user);
+}
+
+std::optional<StreamTag> take_stream_tag(BytesView& encoded) {
+  if (!encoded.starts_with(kStreamTag)) return std::nullopt;
+  Decoder in(encoded.substr(1));
+  StreamTag tag{in.raw(kProxyIdBytes), read_canonical_varint(in), read_canonical_varint(in)};
+  const std::uint64_t number = read_canonical_varint(in);
+  tag.position = number / 2;
+  tag.is_blocking = number % 2 == 1;
+  tag.user = read_length_prefixed(in);
+  if (!in.ok() || tag.epoch == 0 || in.remaining() == 0) return std::nullopt;
+  encoded = in.raw(in.remaining());
+  return tag;
+}
+
 std::optional<AclCheck> take_acl_check(BytesView& encoded) {
+  if (encoded.starts_with(kStreamTag)) take_stream_tag(encoded);
   if (!encoded.starts_with(kAclCheckTag)) return std::nullopt;
   Decoder in(encoded.substr(1));
   const BytesView user = read_length_prefixed(in);

@@ -17,7 +17,9 @@
 // contain a KV.ONCE that wraps a plain request. Varints must use their shortest form, so that each
 // request has exactly one encoding.
 //
-// A top-level request may start with an AclCheck:
+// A top-level request may start with a StreamTag (feature level 6), and then with an AclCheck:
+//   u8 0xED | 16 bytes proxy | varint epoch | varint stream | varint (2 x position + is_blocking)
+//           | bytes user, empty for the default user
 //   u8 0xEE | bytes user, empty for the default user | varint (2 x revision + with_credentials)
 #pragma once
 
@@ -70,7 +72,8 @@ enum class Operation : std::uint8_t {
   kEffects = 126,
   kHashGetMany = 132,
   kReadFunction = 158,
-  kMax = 0xED,  // the prefixes of a request use the higher values
+  kFenceProxy = 183,
+  kMax = 0xEC,  // the prefixes of a request use the higher values
 };
 
 // The bits of Request::flags that several command families or layers share. Each operation has its
@@ -121,6 +124,18 @@ struct AclCheck {
   BytesView user;  // empty for the default user
   Index revision;  // User::revision()
   bool with_credentials = false;
+};
+
+inline constexpr std::size_t kProxyIdBytes = 16;
+
+// Identifies a write that has come through a proxy (state/proxy_epochs.hpp).
+struct StreamTag {
+  BytesView proxy;
+  std::uint64_t epoch = 0;
+  std::uint64_t stream = 0;
+  std::uint64_t position = 0;  // of the end of the command in the stream's input
+  bool is_blocking = false;    // a nil reply does not end the command
+  BytesView user{};            // empty for the default user
 };
 
 struct OnceRequest {
@@ -189,8 +204,10 @@ enum class KeyPositions : std::uint8_t {
 void encode(const Request& request, Bytes& out);
 // The caller must then append the request.
 void encode(const AclCheck& check, Bytes& out);
-// Removes the AclCheck from a top-level request, if it has one. peek_operation() and the decoders
-// reject a request that still has it.
+void encode(const StreamTag& tag, Bytes& out);
+std::optional<StreamTag> take_stream_tag(BytesView& encoded);
+// Removes the StreamTag and the AclCheck from a top-level request, if it has them. peek_operation()
+// and the decoders reject a request that still has one.
 std::optional<AclCheck> take_acl_check(BytesView& encoded);
 // The caller must then append `count` length-prefixed requests.
 void encode_transaction_header(std::span<const Watched> watched, std::size_t count, Bytes& out);

@@ -31,6 +31,7 @@ constexpr const CommandFamily* kFamilies[] = {
     &kListCommands,
     &kListEndCommands,
     &kObjectCommands,
+    &kProxyCommands,
     &kPublishCommands,
     &kRedeliveryCommands,
     &kScriptCommands,

@@ -53,8 +53,8 @@ extern const CommandFamily kBitCommands, kBitFieldCommands, kBlockingCommands, k
     kCounterCommands, kDumpCommands, kEffectsCommands, kEvictionCommands, kExpiryCommands,
     kFieldExpiryCommands, kFunctionCommands, kGeoCommands, kHashCommands, kHyperLogLogCommands,
     kImportCommands, kKeyspaceCommands, kKvCommands, kLcsCommands, kListCommands, kListEndCommands,
-    kObjectCommands, kPublishCommands, kRedeliveryCommands, kScriptCommands, kSetCommands,
-    kSettingCommands, kSortCommands, kSortedSetCombineCommands, kSortedSetCommands,
+    kObjectCommands, kProxyCommands, kPublishCommands, kRedeliveryCommands, kScriptCommands,
+    kSetCommands, kSettingCommands, kSortCommands, kSortedSetCombineCommands, kSortedSetCommands,
     kStreamClaimCommands, kStreamDeliveryCommands, kStreamGroupCommands, kStreamInfoCommands,
     kStreamReadCommands, kStreamWriteCommands, kStringCommands, kUserCommands;
 

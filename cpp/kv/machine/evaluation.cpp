@@ -178,18 +178,16 @@ void Evaluator::check_size(BytesView logged) const {
                   kMaxRequestLimit));
 }
 
-}  // namespace
-
-Evaluation evaluate_entry(Executor& executor, Index index, const CommandEntry& entry,
-                          const Limits& limits, ScriptEngine* scripts) {
+Evaluation evaluate_untagged(Executor& executor, Index index, const CommandEntry& entry,
+                             const Limits& limits, ScriptEngine* scripts) {
   // The ACL check is not logged: every node applies the entry to the state that this dry run sees.
   BytesView request = entry.request;
-  const bool may_write = executor.may_write(request);
+  std::optional<Reply> refusal = executor.admit(request);
   // The client gets the reply of the applied entry, so a dry run need not copy a saved one.
   executor.begin_entry(index, entry, /*needs_reply=*/peek_operation(request) != Operation::kOnce);
   Evaluation result;
-  if (!may_write) {
-    result.reply = log_reply(Users::changed_error(), result.request);
+  if (refusal) {
+    result.reply = log_reply(*std::move(refusal), result.request);
     executor.end_entry(entry);
     return result;
   }
@@ -215,6 +213,18 @@ Evaluation evaluate_entry(Executor& executor, Index index, const CommandEntry& e
   result.key_growth = static_cast<std::int64_t>(after.keys - before.keys);
   result.growth = static_cast<std::int64_t>(after.total() - before.total());
   result.denies_oom = evaluator.denies_oom();
+  return result;
+}
+
+}  // namespace
+
+// The StreamTag is logged, so that every node saves the reply.
+Evaluation evaluate_entry(Executor& executor, Index index, const CommandEntry& entry,
+                          const Limits& limits, ScriptEngine* scripts) {
+  Evaluation result = evaluate_untagged(executor, index, entry, limits, scripts);
+  BytesView untagged = entry.request;
+  if (take_stream_tag(untagged))
+    result.request.insert(0, entry.request.substr(0, entry.request.size() - untagged.size()));
   return result;
 }
 

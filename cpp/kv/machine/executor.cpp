@@ -14,6 +14,7 @@
 #include "kv/machine/omitted_reply.hpp"
 #include "kv/machine/running_request.hpp"
 #include "kv/machine/state_machine.hpp"
+#include "kv/state/proxy_epochs.hpp"
 
 namespace kvcluster::kv {
 namespace {
@@ -38,18 +39,22 @@ Reply abort_error(BytesView request, BytesView cause, LimitKind limit) {
 Reply Executor::run_entry(Index index, const CommandEntry& entry, bool needs_reply) {
   begin_entry(index, entry, needs_reply);
   BytesView request = entry.request;
-  Reply reply = !may_write(request) ? Users::changed_error()
-                : request.empty()   ? Reply::ok()
-                                    : apply(request);
+  std::optional<Reply> refusal = admit(request);
+  Reply reply = refusal ? *std::move(refusal) : request.empty() ? Reply::ok() : apply(request);
   end_entry(entry);
   return reply;
 }
 
-// A KV.ONCE session does not save an ACL refusal, because the request may be admitted again.
-bool Executor::may_write(BytesView& request) const {
+// A KV.ONCE session does not save a refusal, because the request may be admitted again.
+std::optional<Reply> Executor::admit(BytesView& request) {
+  BytesView untagged = request;
+  const std::optional<StreamTag> tag = take_stream_tag(untagged);
+  is_fenced_ = tag && proxy_epoch(keyspace_.named(), tag->proxy) != tag->epoch;
+  if (mutated(Mutant::kOldEpochAccepted)) is_fenced_ = false;
   bool passes = passes_acl_check(users_, request);
   if (mutated(Mutant::kWriteWithOldPermissions)) passes = true;
-  return passes;
+  if (is_fenced_) return Reply::error("TRYAGAIN the proxy has left this node. Retry the command.");
+  return passes ? std::nullopt : std::optional(Users::changed_error());
 }
 
 void Executor::begin_entry(Index index, const CommandEntry& entry, bool needs_reply) {

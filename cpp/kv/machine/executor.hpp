@@ -52,8 +52,8 @@ class Executor {
 
   void begin_entry(Index index, const CommandEntry& entry, bool needs_reply);
   void end_entry(const CommandEntry& entry);
-  // Removes the request's AclCheck. Returns false if the request must be refused.
-  [[nodiscard]] bool may_write(BytesView& request) const;
+  // Removes the request's StreamTag and AclCheck. Returns an error if it must be refused.
+  [[nodiscard]] std::optional<Reply> admit(BytesView& request);
   // Returns the context for the command's handler, without a script engine.
   [[nodiscard]] WriteContext begin_command();
 
@@ -69,6 +69,8 @@ class Executor {
   Reply run_each(const TransactionRequest& transaction, Run run);
 
   [[nodiscard]] Keyspace& keyspace() { return keyspace_; }
+  // Whether admit() has refused the last request because of its epoch.
+  [[nodiscard]] bool is_fenced() const { return is_fenced_; }
   [[nodiscard]] bool in_session() const { return in_session_; }
   // Of the current entry's write in a session, or of the earlier write whose reply it repeats.
   [[nodiscard]] const Deadlines& session_deadlines() const { return session_deadlines_; }
@@ -91,6 +93,7 @@ class Executor {
   bool in_session_ = false;     // the current command is inside KV.ONCE
   Deadlines session_deadlines_;
   bool needs_reply_ = true;
+  bool is_fenced_ = false;
   RandomDraws write_draws_;  // of the current command
   RandomDraws read_draws_;   // shared by all reads that bypass the log
 };

@@ -15,6 +15,7 @@
 #include "kv/machine/dry_run.hpp"
 #include "kv/machine/executor.hpp"
 #include "kv/machine/meta.hpp"
+#include "kv/machine/saved_replies.hpp"
 #include "kv/state/keyspace.hpp"
 #include "kv/state/operation.hpp"
 #include "kv/state/state_checksum.hpp"
@@ -56,6 +57,24 @@ struct StateMachine::Impl {
     if (observer != nullptr) observer->applied(position.index);
   }
 
+  // A session keeps its own reply, which may be long, so a duplicate is not copied for a proxy.
+  Reply run_and_save(Index index, const CommandEntry& entry, const StreamTag& tag,
+                     bool needs_reply) {
+    BytesView request = entry.request;
+    take_acl_check(request);
+    const bool in_session = peek_operation(request) == Operation::kOnce;
+    Reply reply;
+    const Deadlines deadlines = keyspace.deadlines_set_by(
+        [&] { reply = executor.run_entry(index, entry, needs_reply || !in_session); });
+    if (executor.is_fenced()) {
+      fenced = index;
+    } else if (!tag.is_blocking || !std::holds_alternative<Nil>(reply.value)) {
+      saved_replies.add(tag, index, meta.time, reply,
+                        in_session ? executor.session_deadlines() : deadlines, in_session);
+    }
+    return reply;
+  }
+
   Table& table;
   Meta meta;
   StateChecksum hash{HashKey{}, kFirstLevel};
@@ -63,6 +82,8 @@ struct StateMachine::Impl {
   Keyspace keyspace{table, hash, meter};
   Users users{hash, meta.users};
   Executor executor{keyspace, users, meta.time, meta.wall_offset};
+  SavedReplies saved_replies;
+  Index fenced;  // the last entry that was refused because of its epoch
   ChangeObserver* observer = nullptr;
   std::uint64_t apply_work = 0;
 };
@@ -139,10 +160,27 @@ Reply StateMachine::apply(LogPosition position, BytesView payload, bool needs_re
   const auto entry = decode_command_entry(payload);
   KV_CHECK(entry, "a command entry must start with a timestamp");
   const std::uint64_t work_before = work();
-  Reply reply = impl_->executor.run_entry(position.index, *entry, needs_reply);
+  BytesView untagged = entry->request;
+  const std::optional<StreamTag> tag = take_stream_tag(untagged);
+  Reply reply = tag ? impl_->run_and_save(position.index, *entry, *tag, needs_reply)
+                    : impl_->executor.run_entry(position.index, *entry, needs_reply);
+  for (const Index pop : impl_->keyspace.pending_pops().take_returned()) {
+    if (mutated(Mutant::kReturnedPopReplied)) break;
+    impl_->saved_replies.erase(pop);
+  }
   impl_->apply_work += work() - work_before;
   impl_->finish(position, EntryType::kCommand, payload);
   return reply;
+}
+
+bool StateMachine::is_fenced(Index index) const {
+  return index == impl_->fenced && index != Index{};
+}
+
+const SavedReplies& StateMachine::saved_replies() const { return impl_->saved_replies; }
+
+void StateMachine::set_saved_reply_bytes(std::size_t bytes) {
+  impl_->saved_replies.set_max_bytes(bytes);
 }
 
 const Deadlines& StateMachine::session_deadlines() const {
@@ -292,6 +330,7 @@ Status StateMachine::restore(BytesView meta) {
   impl_->meta = std::move(restored->meta);
   impl_->hash = restored->hash;
   impl_->keyspace.restore(restored->counts);
+  impl_->saved_replies.restart(impl_->meta.index);
   if (impl_->observer != nullptr) impl_->observer->restored(impl_->meta.index);
   return {};
 }

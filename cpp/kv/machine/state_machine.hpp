@@ -27,6 +27,7 @@ namespace kvcluster::kv {
 
 class DryRun;
 class Rehearsal;
+class SavedReplies;
 class ScriptEngine;
 
 struct Digests {
@@ -79,6 +80,10 @@ class StateMachine {
   // Unless `needs_reply`, the result may be incomplete, so that a short entry never copies a long
   // stored value that no client receives.
   Reply apply(LogPosition position, BytesView payload, bool needs_reply = true);
+  // Returns true if `index` is the last entry that was refused because of its proxy's epoch.
+  [[nodiscard]] bool is_fenced(Index index) const;
+  [[nodiscard]] const SavedReplies& saved_replies() const;
+  void set_saved_reply_bytes(std::size_t bytes);
   // Of the last entry, which must be a KV.ONCE. A duplicate has those of the original write.
   [[nodiscard]] const Deadlines& session_deadlines() const;
   // Calls `work`, which applies one entry that is not a KV.ONCE.

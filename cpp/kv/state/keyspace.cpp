@@ -73,9 +73,13 @@ bool Keyspace::try_read(WallMillis due_by, absl::FunctionRef<void()> read) {
 }
 
 Deadlines Keyspace::deadlines_set_by(absl::FunctionRef<void()> write) {
-  written_.emplace();
+  std::optional<WrittenKeys> outer = std::exchange(written_, WrittenKeys());
   write();
-  const WrittenKeys written = *std::exchange(written_, std::nullopt);
+  const WrittenKeys written = *std::exchange(written_, std::move(outer));
+  if (written_) {
+    std::ranges::copy(written.positions, std::back_inserter(written_->positions));
+    written_->has_ttl |= written.has_ttl;
+  }
   Deadlines first;
   if (!written.has_ttl) return first;
   for (const auto& [position, kind] : written.positions) {

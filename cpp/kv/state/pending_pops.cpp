@@ -36,6 +36,13 @@ std::optional<Bytes> PendingPops::take(NodeId owner, Index index) {
   return push;
 }
 
+NodeId PendingPops::owner_of(Index index) const {
+  for (const auto& [owner, count] : counts_) {
+    if (records_.table().get(Space::kPendingPop, pop_key(owner, index))) return owner;
+  }
+  return kNoNode;
+}
+
 void PendingPops::discard(std::optional<Database> database) {
   if (counts_.empty()) return;
   std::vector<std::pair<NodeId, Index>> pops;

@@ -11,6 +11,8 @@
 
 #include <cstdint>
 #include <optional>
+#include <utility>
+#include <vector>
 
 #include "base/bytes.hpp"
 #include "base/ids.hpp"
@@ -31,6 +33,8 @@ class PendingPops {
   void add(NodeId owner, Index index, Database database, BytesView push);
   // Erases a pop and returns the request that undoes it, or nullopt if the pop is not pending.
   [[nodiscard]] std::optional<Bytes> take(NodeId owner, Index index);
+  // Returns kNoNode if the pop is not pending.
+  [[nodiscard]] NodeId owner_of(Index index) const;
   // Erases the pops of one database, or those of all.
   void discard(std::optional<Database> database);
   // Visits the owner's pops from index `from` on, in order, while `visitor` returns true.
@@ -40,7 +44,12 @@ class PendingPops {
   [[nodiscard]] const Counts& counts() const { return counts_; }
   // The number of pops that this process has undone for redelivery. It is not replicated.
   [[nodiscard]] std::uint64_t returned() const { return returned_; }
-  void count_returned() { ++returned_; }
+  void on_returned(Index index) {
+    ++returned_;
+    newly_returned_.push_back(index);
+  }
+  // The pops that were undone since the last call.
+  [[nodiscard]] std::vector<Index> take_returned() { return std::exchange(newly_returned_, {}); }
 
   // Called after the table was replaced or cleared.
   void reload();
@@ -49,6 +58,7 @@ class PendingPops {
   HashedTable& records_;
   Counts counts_;
   std::uint64_t returned_ = 0;
+  std::vector<Index> newly_returned_;
 };
 
 }  // namespace kvcluster::kv

@@ -67,9 +67,8 @@ struct Context {
   [[nodiscard]] Instant contact_until(bool is_busy) const {
     return now + (is_busy ? options.raft.disk_stall_timeout : Duration{});
   }
-  // A longer absence is long. A slow disk or a busy machine causes shorter ones.
   [[nodiscard]] Duration long_absence() const {
-    return std::max<Duration>(std::chrono::seconds(2), options.raft.election_timeout_max);
+    return replica::long_absence(options.raft.election_timeout_max);
   }
   [[nodiscard]] Instant request_deadline() const { return now + options.request_timeout; }
   [[nodiscard]] Instant leader_deadline() const { return now + options.election_wait; }

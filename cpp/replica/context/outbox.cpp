@@ -42,6 +42,7 @@ void Outbox::complete(const Origin& local, Outcome outcome, Index index, kv::Rep
 
 void Outbox::reply(const Origin& origin, kv::Reply result, Index index) {
   if (origin.awaits_commit) awaiting_commit_.insert(origin.node);
+  if (state_.is_fenced(index)) return refuse(origin, std::move(result));
   if (!origin.is_local() && kv::is_omitted(result)) return;  // like a large reply, see below
   const std::size_t bytes = memory_of(result);
   if (origin.is_local()) {

@@ -54,8 +54,9 @@ struct QueuedWrite {
 
   // A follower that does not proxy still forwards its own writes, such as the settlements of pops.
   [[nodiscard]] bool may_be_forwarded(const Options& options) const {
-    return options.forward_to_leader || origin.connection == 0 ||
-           kv::peek_operation(encoded.view()) == kv::Operation::kSettlePops;
+    if (options.forward_to_leader || origin.connection == 0) return true;
+    const auto operation = kv::peek_operation(encoded.view());
+    return operation == kv::Operation::kSettlePops || operation == kv::Operation::kFenceProxy;
   }
 
   // Returns true if this write must stay behind earlier writes of these connections. A fence

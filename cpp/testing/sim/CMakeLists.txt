@@ -9,5 +9,7 @@ kv_layer(sim
           resp/expiry.cpp resp/hang_ups.cpp resp/jobs.cpp resp/transactions.cpp
           resp/availability.cpp resp/impatience.cpp resp/job_records.cpp resp/outages.cpp resp/write_order.cpp
           resp/patience.cpp resp/push_order.cpp
-  DEPENDS base raft kv replica node wire storage settings frontend disk check
+          proxy/proxied_jobs.cpp proxy/proxied_pipelines.cpp proxy/proxied_workloads.cpp
+          proxy/simulated_proxy.cpp
+  DEPENDS base raft kv replica node wire storage settings frontend proxy disk check
   PRIVATE_DEPENDS fmt::fmt)

@@ -212,6 +212,7 @@ node::Options Host::profile_options() const {
                  .inline_entries = profile.inline_entries,
                  .inline_bytes = profile.inline_bytes};
   options.watch_buffer_bytes = profile.watch_buffer_bytes;
+  options.saved_reply_bytes = profile.saved_reply_bytes;
   return options;
 }
 

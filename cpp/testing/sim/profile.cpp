@@ -175,6 +175,13 @@ void randomize_outages(Random random, Profile& profile) {
   if (random.chance(2, 3)) profile.replica.request_timeout = profile.replica.leader_wait;
 }
 
+// The data of its clients would exceed the quota of a run with evictions.
+void randomize_proxy(Random random, Profile& profile) {
+  profile.proxy = !profile.eviction && random.chance(1, 4);
+  if (random.chance(1, 8)) profile.saved_reply_bytes = 2000;
+  if (random.chance(1, 8)) profile.proxy_held_bytes = 400;
+}
+
 void randomize_initial_state(Random random, Profile& profile) {
   if (!random.chance(1, 6)) return;
   profile.initial_state = random.chance(1, 2) ? InitialState::kEmpty : InitialState::kRestored;
@@ -270,6 +277,7 @@ Profile generate_profile(std::uint64_t seed) {
   randomize_resp_clients(random_stream(seed, Stream::kProfile, 18), profile);
   randomize_eviction(random_stream(seed, Stream::kProfile, 19), profile);
   randomize_outages(random_stream(seed, Stream::kProfile, 20), profile);
+  randomize_proxy(random_stream(seed, Stream::kProfile, 21), profile);
   if (random.chance(1, 2)) {
     profile.pipelines = static_cast<std::uint8_t>(random.between(1, 3));
     randomize_leader_wait(random_stream(seed, Stream::kProfile, 15), profile);
@@ -326,6 +334,7 @@ std::string describe(const Profile& profile) {
       {profile.revocations, ", revocations"},
       {profile.eviction, ", eviction"},
       {profile.outages, ", impatient clients"},
+      {profile.proxy, ", a proxy"},
       {profile.cold_interval != 0, ", cold records"},
       {profile.follower_mode == settings::FollowerMode::kReject, ", followers reject"}};
   for (const auto& [is_enabled, text] : features) workloads += is_enabled ? text : "";

@@ -40,7 +40,7 @@ inline constexpr int kCacheDatabase = 9;
 struct Profile {
   [[nodiscard]] bool has_resp_clients() const {
     return pipelines > 0 || locks || expiry || transactions || queues || listeners || revocations ||
-           eviction || outages;
+           eviction || outages || proxy;
   }
 
   std::uint8_t nodes = 3;            // includes spare nodes
@@ -118,6 +118,9 @@ struct Profile {
   bool revocations = false;
   bool eviction = false;
   bool outages = false;  // impatient clients, probes and workers, and additional outages for them
+  bool proxy = false;    // clients behind a proxy (proxy/)
+  std::size_t saved_reply_bytes = 16U << 20U;
+  std::size_t proxy_held_bytes = 64U << 20U;
   bool cache_reads = false;           // with `eviction`, checks which keys are evicted first
   std::uint8_t pipelines = 0;         // number of pipelining connections
   std::uint64_t pipeline_depth = 2;   // maximum commands per batch

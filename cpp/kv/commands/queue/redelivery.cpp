@@ -55,7 +55,7 @@ Reply settle_pops(const WriteContext& context, const Request& request) {
     const std::optional<Bytes> encoded = pending.take(owner, Index(pop / 2));
     if (!encoded) continue;
     bytes += encoded->size();
-    if (pop % 2 == 1 && undo_pop(context, *encoded)) pending.count_returned();
+    if (pop % 2 == 1 && undo_pop(context, *encoded)) pending.on_returned(Index(pop / 2));
   }
   return Reply::integer(static_cast<std::int64_t>(count));
 }

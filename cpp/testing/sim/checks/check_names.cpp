@@ -68,6 +68,8 @@ std::string_view to_string(Check check) {
       return "permissions";
     case Check::kResend:
       return "resend";
+    case Check::kProxy:
+      return "proxy";
     case Check::kRecovery:
       return "recovery";
     case Check::kWipedNodeRejected:

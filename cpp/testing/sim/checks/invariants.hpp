@@ -58,6 +58,7 @@ enum class Check : std::uint8_t {
   kConnectionState,    // a transaction leaves its connection in the state that Redis would
   kPermissions,        // a command fails after a revocation, and never because of a grant
   kResend,             // a pipeline that receives LOADING can be resent without repeating a write
+  kProxy,              // through a proxy, a failure is a pause, or an error that tells the truth
   kRecovery,           // a node can restart after any crash
   kWipedNodeRejected,  // a member with a wiped disk does not participate
   kOneCluster,         // nodes that list each other never belong to different clusters

@@ -15,6 +15,7 @@
 
 #include "frontend/socket.hpp"
 #include "testing/sim/host.hpp"
+#include "testing/sim/resp/client_end.hpp"
 
 namespace kvcluster::sim {
 
@@ -25,22 +26,19 @@ enum class Link : std::uint8_t {
   kApplication,   // like kPrompt, with the large buffers of a real socket
 };
 
-class ClientStream : public std::enable_shared_from_this<ClientStream> {
+class ClientStream final : public ClientEnd, public std::enable_shared_from_this<ClientStream> {
  public:
   // `on_change` is called when received() grows or the stream ends.
   ClientStream(World& world, Host& host, Link link, Random random, std::function<void()> on_change);
 
   // --- The client's end.
 
-  // Returns true if the bytes will arrive in one piece.
-  bool write(BytesView bytes);
+  bool write(BytesView bytes) override;
   // Half-closes the connection.
   void shut_down() { transmit({.kind = Segment::Kind::kFin}, {}); }
-  // Closes or resets the connection, after all that was written.
-  void hang_up();
-  [[nodiscard]] Bytes& received() { return received_; }
-  // Returns true if nothing more will be received.
-  [[nodiscard]] bool has_ended() const { return !on_change_ || has_exited(); }
+  void hang_up() override;
+  [[nodiscard]] Bytes& received() override { return received_; }
+  [[nodiscard]] bool has_ended() const override { return !on_change_ || has_exited(); }
   // Returns true if the node has consumed all input, and the client has received all output.
   [[nodiscard]] bool is_idle() const {
     return is_open_ && !is_closing_ && segments_.empty() && input_.empty() && output_.size() == 0 &&

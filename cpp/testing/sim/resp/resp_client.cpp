@@ -75,8 +75,18 @@ Host& RespClient::choose_host(bool any_node, std::uint8_t avoided) {
 }
 
 void RespClient::connect_to(Host& host, Link link) {
+  connect_with([&](std::function<void()> on_change) {
+    stream_ = std::make_shared<ClientStream>(world_, host, link, Random(random_.next()),
+                                             std::move(on_change));
+    return stream_;
+  });
+}
+
+void RespClient::connect_with(
+    absl::FunctionRef<std::shared_ptr<ClientEnd>(std::function<void()>)> open) {
   disconnect();
-  stream_ = std::make_shared<ClientStream>(world_, host, link, Random(random_.next()), [this] {
+  stream_.reset();
+  end_ = open([this] {
     if (waiting_ && is_ready()) resume();
   });
   ++connections_;
@@ -92,9 +102,9 @@ void RespClient::maybe_reconnect() {
 void RespClient::disconnect() {
   if (is_open()) {
     trace("hangs", "up");
-    stream_->hang_up();
+    end_->hang_up();
   }
-  if (stream_) stream_->received().clear();
+  if (end_) end_->received().clear();
   unsent_.clear();
 }
 
@@ -110,7 +120,7 @@ void RespClient::send(std::span<const Bytes> words) {
 
 bool RespClient::flush() {
   const Bytes bytes = std::exchange(unsent_, {});
-  return bytes.empty() || !is_open() || stream_->write(bytes);
+  return bytes.empty() || !is_open() || end_->write(bytes);
 }
 
 void RespClient::half_close() {
@@ -131,7 +141,7 @@ RespClient::Wait RespClient::wait(Goal goal, Duration timeout) {
 
 bool RespClient::is_ready() {
   if (goal_ == Goal::kTime) return false;
-  Bytes& received = stream_->received();
+  Bytes& received = end_->received();
   const auto outcome = parser_.parse(received);
   world_.trace.mix(hash_bytes(BytesView(received).substr(0, parser_.consumed())));
   received.erase(0, parser_.consumed());
@@ -156,7 +166,7 @@ void RespClient::arm_timer(Duration delay) {
 
 void RespClient::on_timer() {
   if (goal_ != Goal::kReply) return resume();
-  if (is_open() && !host().paused()) {
+  if (stream_ && is_open() && !host().paused()) {
     const Duration silence = host().running_since(stream_->active_at());
     if (silence < timeout_) return arm_timer(timeout_ - silence);
     report(Check::kReplies, fmt::format("no reply after {} ms", silence.count() / 1000));
@@ -177,12 +187,12 @@ kv::Reply RespClient::peek(const std::vector<Bytes>& words) const {
 }
 
 void RespClient::report(Check check, const std::string& text) const {
-  world_.invariants.report(check, host().id(), fmt::format("client {}: {}", number_, text));
+  world_.invariants.report(check, node_id(), fmt::format("client {}: {}", number_, text));
 }
 
 void RespClient::trace(std::string_view direction, BytesView text) const {
   if (!world_.trace.with_timeline()) return;
-  world_.trace.record(world_.scheduler.now() - kOrigin, host().id(), "client",
+  world_.trace.record(world_.scheduler.now() - kOrigin, node_id(), "client",
                       fmt::format("client {} {} {}", number_, direction, text.substr(0, 200)));
 }
 

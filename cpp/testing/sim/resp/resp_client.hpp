@@ -5,6 +5,7 @@
 // Not thread-safe.
 #pragma once
 
+#include <absl/functional/function_ref.h>
 #include <fmt/format.h>
 
 #include <coroutine>
@@ -81,6 +82,9 @@ class RespClient {
   // These open a new connection.
   void connect(bool any_node = false) { connect_to(choose_host(any_node)); }
   void connect_to(Host& host, Link link = Link::kErratic);
+  // `open` returns a connection that calls its argument on each change. It has no host() or
+  // stream().
+  void connect_with(absl::FunctionRef<std::shared_ptr<ClientEnd>(std::function<void()>)> open);
   // Connects unless the connection is open and its last reply was not an error. Also reconnects at
   // random, so that each client visits all nodes.
   void maybe_reconnect();
@@ -111,7 +115,7 @@ class RespClient {
   [[nodiscard]] Wait sleep(Duration time) { return wait(Goal::kTime, time); }
   [[nodiscard]] Wait sleep_up_to(Duration max) { return sleep(random_duration(random_, max)); }
 
-  [[nodiscard]] bool is_open() const { return stream_ && !stream_->has_ended(); }
+  [[nodiscard]] bool is_open() const { return end_ && !end_->has_ended(); }
   // Returns true if nothing is in transit on the connection, and the node runs with valid data.
   [[nodiscard]] bool is_idle() const;
   // Runs a read on the state of the client's node. Requires: the node is serving.
@@ -135,6 +139,7 @@ class RespClient {
   void resume() { std::exchange(waiting_, {}).resume(); }
   void arm_timer(Duration delay);
   void on_timer();
+  [[nodiscard]] std::uint8_t node_id() const { return stream_ ? host().id() : 0; }
   void trace(std::string_view direction, BytesView text) const;
 
   World& world_;
@@ -142,7 +147,8 @@ class RespClient {
   std::uint64_t number_;
   Random random_;
   std::uint64_t connections_ = 0;
-  std::shared_ptr<ClientStream> stream_;
+  std::shared_ptr<ClientEnd> end_;
+  std::shared_ptr<ClientStream> stream_;  // end_, if it leads to a node
   wire::RespReplyParser parser_;
   Bytes unsent_;
   bool saw_error_ = false;

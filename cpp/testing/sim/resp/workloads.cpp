@@ -51,6 +51,11 @@ void RespWorkloads::begin() {
     RespClient& admin = new_client();
     tasks_.push_back(revoke(admin, new_client()));
   }
+  if (profile.proxy) {
+    proxied_.emplace(world_, hosts_, [this](Random& random, Duration max) {
+      return pause_before_fault(random, max, {});
+    });
+  }
   if (!profile.outages) return;
   world_.on_sent = std::bind_front(&WriteOrder::on_sent, &write_order_);
   world_.on_delivered = std::bind_front(&WriteOrder::on_delivered, &write_order_);
@@ -68,12 +73,14 @@ void RespWorkloads::begin() {
 
 void RespWorkloads::stop() {
   for (RespClient& client : clients_) client.stop();
+  if (proxied_) proxied_->stop();
 }
 
 void RespWorkloads::check_stored(const Host& host) const {
   jobs_.check_stored(host);
   check_group_entries(host);
   write_order_.check_lists(host);
+  if (proxied_) proxied_->check_stored(host);
 }
 
 Duration RespWorkloads::pause_before_fault(Random& random, Duration max, Duration margin) const {

@@ -9,6 +9,7 @@
 #include <set>
 #include <vector>
 
+#include "testing/sim/proxy/proxied_workloads.hpp"
 #include "testing/sim/resp/jobs.hpp"
 #include "testing/sim/resp/resp_client.hpp"
 #include "testing/sim/resp/write_order.hpp"
@@ -115,6 +116,7 @@ class RespWorkloads {
   std::uint64_t last_value_ = 0;
 
   std::set<Instant> busy_times_;
+  std::optional<ProxiedWorkloads> proxied_;
   Jobs jobs_{world_};
   WriteOrder write_order_{world_};
   std::set<std::pair<Bytes, Bytes>> group_entries_;  // the streams and IDs that the group received

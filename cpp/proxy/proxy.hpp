@@ -1,0 +1,166 @@
+// The decisions of a proxy: which node it uses, and what happens to each client's connection when
+// that node fails. docs/internals/proxy.md explains the protocol.
+//
+// The class has no clock, socket or randomness, so the simulator runs the same code as kv_proxy.
+// proxy.cpp passes bytes on, and proxy_moves.cpp moves the connections.
+//
+// Invariant: a stream uses at most one connection to a node in each epoch.
+//
+// Thread-safety: none.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <map>
+#include <set>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "proxy/node_chooser.hpp"
+#include "proxy/stream.hpp"
+
+namespace kvcluster::proxy {
+
+using ClientId = std::uint64_t;
+
+// The sockets of a proxy. No method may call the Proxy.
+class Ports {
+ public:
+  // Opens the client's connection to a node, and later calls Proxy::on_connected().
+  virtual void connect(ClientId client, NodeIndex node) = 0;
+  // Resets that connection, so that the kernel delivers nothing later. It has no further events.
+  virtual void disconnect(ClientId client) = 0;
+  virtual void send_to_node(ClientId client, BytesView bytes) = 0;
+  virtual void send_to_client(ClientId client, BytesView bytes) = 0;
+  // Closes the client's connection after its output. It has no further events.
+  virtual void close(ClientId client) = 0;
+  // Returns true if the client has closed or half-closed, even if its input has not been read.
+  [[nodiscard]] virtual bool has_hung_up(ClientId client) = 0;
+  // Checks the node again, as soon as possible.
+  virtual void check(NodeIndex node) = 0;
+  virtual void log(std::string_view line) = 0;
+
+ protected:
+  ~Ports() = default;
+};
+
+struct Counters {
+  std::uint64_t unprotected = 0;  // connections that were only passed through
+  std::uint64_t resumed = 0;      // attempts to continue a stream
+  std::uint64_t closed = 0;       // connections that a failure has closed
+  std::uint64_t errors = 0;       // replies that a move has replaced with an error
+  std::uint64_t released = 0;     // times that a stream has exceeded the memory budget
+};
+
+class Proxy {
+ public:
+  struct Options {
+    Bytes id;  // kv::kProxyIdBytes random bytes, which must stay secret
+    std::vector<NodeAddress> nodes;
+    std::size_t max_held_bytes = std::size_t{64} << 20U;  // see Stream::held_bytes()
+  };
+  Proxy(Options options, Ports& ports, Instant now);
+
+  // --- Clients. IDs are never reused.
+
+  void on_accepted(ClientId id, Instant opened_at, Instant now);
+  // Returns true if the client's input should be read.
+  [[nodiscard]] bool wants_input(ClientId id) const;
+  // Requires: wants_input(). The first input decides whether the connection becomes a stream. It
+  // does not if it `is_encrypted`.
+  void on_client_input(ClientId id, BytesView bytes, bool is_encrypted, Instant now);
+  // After a half-close, the caller passes it on to the node, and the replies still arrive.
+  void on_client_end(ClientId id, bool is_reset);
+
+  // --- Their connections to a node.
+
+  // `result.outcome` is kPassed, kRefused or kUnreachable.
+  void on_connected(ClientId id, CheckResult result, Instant now);
+  void on_node_input(ClientId id, BytesView bytes, Instant now);
+  void on_node_end(ClientId id, Instant now);
+
+  // --- Checks of the nodes.
+
+  void on_readiness(NodeIndex node, CheckResult result, Instant now);
+  void on_client_port(NodeIndex node, CheckResult result, Instant now);
+  // Must be called every kCheckInterval.
+  void tick(Instant now);
+
+  [[nodiscard]] const NodeChooser& chooser() const { return chooser_; }
+  [[nodiscard]] const Counters& counters() const { return counters_; }
+  [[nodiscard]] std::size_t held_bytes() const { return held_bytes_; }
+
+ private:
+  enum class Mode : std::uint8_t { kUnused, kPlain, kStream };
+  enum class Phase : std::uint8_t {
+    kDetached,  // it waits for a node
+    kConnecting,
+    kAttached,
+    kLeaving,  // the proxy has moved, but the old node may still answer
+    kCut,      // the node has closed it without a frame. The next check shows whether it has failed
+  };
+  struct Client {
+    ClientId id = 0;
+    Mode mode = Mode::kUnused;
+    Phase phase = Phase::kDetached;
+    NodeIndex node = 0;
+    std::uint64_t epoch = 0;  // of its last wire::StreamHello
+    std::string cluster{};
+    Stream stream{};
+    std::size_t held_bytes = 0;
+    Instant phase_since{};
+    Instant stalled_since = Instant::max();  // no node has served it since then
+    std::uint64_t run_id = 0;                // of the node, while kCut
+    std::vector<NodeIndex> undecided{};      // the nodes that could not decide its writes
+    bool has_waited = false;                 // for a connection, so that its input may be outdated
+    bool has_hung_up = false;
+  };
+
+  // proxy.cpp
+  void attach(Client& client, Instant now);
+  void on_progress(Client& client, Instant now);
+  void charge(Client& client);
+  void fit_budget(Instant now);
+  void close(Client& client);
+  // Closes a connection that should have lasted.
+  void drop(Client& client, std::string_view reason, Instant now);
+  // Logs the line, and then omits it for the time `silence`.
+  void warn(const std::string& line, Instant now, Duration silence = std::chrono::seconds(10));
+
+  // proxy_moves.cpp
+  // Returns false if the stream stays with its connection.
+  bool on_signal(Client& client, wire::FrameKind kind, Instant now);
+  void on_choice(const LogLines& log, Instant now);
+  void begin_epoch(bool may_answer, Instant now);
+  void detach(Client& client, bool is_node_lost, Instant now);
+  // Connects a detached client, unless it has to wait or has waited for too long.
+  void place(Client& client, Instant now);
+  void move_if_due(Instant now);
+  void for_each_client(const auto& action) {
+    for (auto next = clients_.begin(); next != clients_.end();) action(next++->second);
+  }
+
+  const Options options_;
+  Ports& ports_;
+  NodeChooser chooser_;
+  std::vector<std::optional<wire::StreamOffer>> offers_;  // `applied` also follows the frames
+  std::map<ClientId, Client> clients_;  // ordered, so that the simulator is deterministic
+  std::set<ClientId> cut_;              // may include others
+
+  std::optional<NodeIndex> node_;  // of this epoch
+  std::uint64_t epoch_ = 0;
+  Instant epoch_began_at_{};
+  bool needs_epoch_ = false;  // a stream has lost its connection of this epoch
+  bool was_told_to_move_ = false;
+
+  // Plain connections that the node has closed. They count as failed if the proxy then moves.
+  std::uint64_t recent_closes_ = 0;
+  Instant first_close_at_{};
+  std::size_t held_bytes_ = 0;
+  Counters counters_;
+  std::map<std::string, Instant> silent_until_;
+  Stream::Progress progress_;  // reused to avoid allocations
+};
+
+}  // namespace kvcluster::proxy

@@ -1,0 +1,206 @@
+// The methods of Proxy that move connections between nodes.
+#include <algorithm>
+#include <chrono>
+#include <utility>
+
+#include "proxy/proxy.hpp"
+
+namespace kvcluster::proxy {
+namespace {
+
+using std::chrono::milliseconds;
+
+// Linux repeats a lost connection request after a second.
+constexpr Duration kConnectTimeout = milliseconds(1000);
+// After a longer delay, the client may have sent newer writes on another connection.
+constexpr Duration kMaxPromptConnect = milliseconds(400);
+// A stopping node waits for its replies for at most a second after it has stopped reading. A stream
+// loses nothing but time by leaving sooner.
+constexpr Duration kPlainGrace = milliseconds(3000);
+constexpr Duration kStreamGrace = milliseconds(500);
+// The other nodes are known to be ready within this time of an election.
+constexpr Duration kUndecidedWait = 3 * kCheckInterval;
+
+}  // namespace
+
+// --- what the nodes report ---
+
+bool Proxy::on_signal(Client& client, wire::FrameKind kind, Instant now) {
+  using enum wire::FrameKind;
+  if (kind == kEnd) {
+    const bool has_failed = client.stream.is_resumed() && client.stalled_since != Instant::max();
+    has_failed ? drop(client, "its login or state was refused after a move", now) : close(client);
+    return true;
+  }
+  const bool is_current = client.phase == Phase::kAttached;
+  const bool has_hope = now - std::min(now, client.stalled_since) < kLongOutage &&
+                        client.stream.can_move() && !client.has_hung_up;
+  if (kind == kMove && !(has_hope && (!is_current || chooser_.usable_nodes() > 0))) return false;
+  if (kind == kMoveOrEnd && is_current && chooser_.has_no_service(now)) {
+    drop(client, "no node is usable", now);
+    return true;
+  }
+  if (kind == kUndecided) client.undecided.push_back(client.node);
+  was_told_to_move_ |= is_current && kind != kUndecided;
+  detach(client, /*is_node_lost=*/false, now);
+  return true;
+}
+
+// A node that kills a client or enforces a limit closes the connection just as one that dies.
+void Proxy::on_node_end(ClientId id, Instant now) {
+  Client& client = clients_.at(id);
+  const std::optional<wire::StreamOffer>& offer = offers_[client.node];
+  if (client.has_hung_up) return close(client);
+  if (client.mode == Mode::kPlain || !offer) {
+    if (client.phase == Phase::kLeaving) return drop(client, "its node has stopped", now);
+    if (now - first_close_at_ >= kCheckTimeout) recent_closes_ = 0;
+    if (++recent_closes_ == 1) first_close_at_ = now;
+    return close(client);
+  }
+  if (client.phase == Phase::kLeaving ||
+      (client.mode == Mode::kStream && !client.stream.has_frame())) {
+    detach(client, /*is_node_lost=*/client.phase == Phase::kLeaving, now);
+    return move_if_due(now);
+  }
+  ports_.disconnect(id);
+  client.phase = Phase::kCut;
+  client.phase_since = now;
+  client.stalled_since = std::min(client.stalled_since, now);
+  client.run_id = offer->run_id;
+  cut_.insert(id);
+  ports_.check(client.node);
+}
+
+void Proxy::on_readiness(NodeIndex node, CheckResult result, Instant now) {
+  // A node that is starting does not know its feature level yet.
+  if (result.offer || result.outcome == Outcome::kPassed) {
+    std::optional<wire::StreamOffer> old = std::exchange(offers_[node], result.offer);
+    if (old && result.offer && old->cluster == result.offer->cluster)
+      offers_[node]->applied = std::max(old->applied, result.offer->applied);
+  }
+  const bool has_answer =
+      result.outcome == Outcome::kPassed || result.outcome == Outcome::kNotReady;
+  for (const ClientId id : node == node_ ? std::exchange(cut_, {}) : std::set<ClientId>()) {
+    const auto found = clients_.find(id);
+    if (found == clients_.end() || found->second.phase != Phase::kCut) continue;
+    Client& client = found->second;
+    if (result.started_at < client.phase_since || result.outcome == Outcome::kUnanswered) {
+      cut_.insert(id);
+    } else if (has_answer && result.offer && result.offer->run_id == client.run_id) {
+      close(client);
+    } else {
+      detach(client, /*is_node_lost=*/true, now);
+    }
+  }
+  on_choice(chooser_.on_readiness(node, std::move(result), now), now);
+}
+
+void Proxy::on_client_port(NodeIndex node, CheckResult result, Instant now) {
+  on_choice(chooser_.on_client_port(node, std::move(result), now), now);
+}
+
+void Proxy::tick(Instant now) {
+  const bool is_cut_off = chooser_.reaches_no_node();
+  for_each_client([&](Client& client) {
+    const Duration elapsed = now - client.phase_since;
+    const Duration grace = client.mode == Mode::kPlain ? kPlainGrace : kStreamGrace;
+    if (is_cut_off) return drop(client, "no node is reachable", now);
+    if (client.phase == Phase::kDetached) return place(client, now);
+    if (client.phase == Phase::kLeaving && elapsed >= grace)
+      return detach(client, /*is_node_lost=*/false, now);
+    if (client.phase == Phase::kCut && elapsed >= kLongOutage)
+      return drop(client, "its node does not answer", now);
+    if (client.phase != Phase::kConnecting || elapsed < kConnectTimeout) return;
+    ports_.check(client.node);
+    detach(client, /*is_node_lost=*/false, now);
+  });
+  move_if_due(now);
+}
+
+// --- moving ---
+
+void Proxy::on_choice(const LogLines& log, Instant now) {
+  for (const std::string& line : log) ports_.log(line);
+  if (chooser_.node_in_use() == node_) return move_if_due(now);
+  if (now - first_close_at_ < kPlainGrace) counters_.closed += std::exchange(recent_closes_, 0);
+  begin_epoch(/*may_answer=*/node_ && chooser_.is_refusing(*node_), now);
+}
+
+// Moves that streams ask for are spaced out, because each one interrupts all other streams.
+void Proxy::move_if_due(Instant now) {
+  if (!needs_epoch_ || now - epoch_began_at_ < kCheckInterval) return;
+  std::vector<NodeIndex> undecided;
+  for (const auto& [id, client] : clients_) {
+    if (client.phase == Phase::kDetached && std::ranges::count(client.undecided, node_) > 0)
+      undecided = client.undecided;
+  }
+  LogLines log;
+  if (!undecided.empty())
+    log = chooser_.leave(undecided, "lacks the replies of recent writes", now);
+  if (log.empty() && was_told_to_move_) log = chooser_.leave({}, "has told it to move", now);
+  for (const std::string& line : log) ports_.log(line);
+  const auto needs_fence = [this](const auto& each) {
+    const Client& client = each.second;
+    return client.phase == Phase::kDetached && client.epoch == epoch_ &&
+           std::ranges::count(client.undecided, node_) == 0;
+  };
+  needs_epoch_ = false;
+  if (!log.empty() || std::ranges::any_of(clients_, needs_fence))
+    begin_epoch(/*may_answer=*/true, now);
+}
+
+void Proxy::begin_epoch(bool may_answer, Instant now) {
+  const bool is_node_lost = node_ && !chooser_.has_answered(*node_);
+  node_ = chooser_.node_in_use();
+  ++epoch_;
+  epoch_began_at_ = now;
+  needs_epoch_ = was_told_to_move_ = false;
+  for_each_client([&](Client& client) {
+    if (client.phase == Phase::kDetached) return place(client, now);
+    const bool is_plain = client.mode == Mode::kPlain;
+    const bool has_epoch = client.mode == Mode::kStream && client.phase != Phase::kConnecting;
+    const bool stays = client.node == node_ && (!has_epoch || client.phase == Phase::kCut);
+    if (client.phase == Phase::kLeaving || stays) return;
+    const bool is_busy = client.stream.has_unanswered_input() && !client.stream.is_waiting();
+    if (!may_answer || client.phase != Phase::kAttached || !(is_plain || is_busy))
+      return detach(client, is_node_lost || client.phase == Phase::kCut, now);
+    client.phase = Phase::kLeaving;
+    client.phase_since = now;
+  });
+}
+
+void Proxy::detach(Client& client, bool is_node_lost, Instant now) {
+  const Stream& stream = client.stream;
+  if (client.mode == Mode::kPlain) return drop(client, "it was only passed through", now);
+  if (client.has_hung_up) return close(client);
+  if (!stream.can_move()) return drop(client, "it had too much data in flight", now);
+  if (stream.ends_at_move() && !stream.has_unanswered_input())
+    return drop(client, "a subscription or a cache cannot move", now);
+  if (is_node_lost && client.phase != Phase::kConnecting) client.stream.on_node_lost();
+  ports_.disconnect(client.id);
+  client.stalled_since = std::min(client.stalled_since, now);
+  client.phase = Phase::kDetached;
+  client.phase_since = now;
+  place(client, now);
+}
+
+void Proxy::place(Client& client, Instant now) {
+  client.has_waited |= now - client.stalled_since >= kMaxPromptConnect;
+  if (now - client.stalled_since >= kLongOutage || (!node_ && chooser_.has_started()))
+    return drop(client, "no node could serve it", now);
+  if (!node_) return;
+  if (std::ranges::count(client.undecided, node_) > 0) {
+    if (now - client.phase_since >= kUndecidedWait || client.undecided.size() >= chooser_.size())
+      return drop(client, "no node knows whether its last write was applied", now);
+    needs_epoch_ = true;
+  } else if (client.epoch == epoch_) {
+    needs_epoch_ = true;
+  } else if (client.mode == Mode::kUnused || offers_[*node_]) {
+    client.phase = Phase::kConnecting;
+    client.phase_since = now;
+    client.node = *node_;
+    ports_.connect(client.id, *node_);
+  }
+}
+
+}  // namespace kvcluster::proxy

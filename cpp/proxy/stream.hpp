@@ -1,0 +1,77 @@
+// What a proxy keeps of one client's connection, so that another node can continue it: the
+// unanswered input, and the state that the last frame has reported. It parses no command.
+//
+// Invariant: the client has exactly the output of the frames up to the one that set place_, unless
+// release() has passed on a part of the next one.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <optional>
+
+#include "base/time.hpp"
+#include "wire/stream_protocol.hpp"
+
+namespace kvcluster::proxy {
+
+class Stream {
+ public:
+  // Records input that is being sent to the node. The cluster has already committed `known`.
+  void add_input(BytesView bytes, Index known, Instant now);
+  // Returns what a node needs to start or to continue the stream. `hello` has the identity.
+  // Requires: can_move().
+  [[nodiscard]] Bytes attach(wire::StreamHello hello, Instant now);
+  // The node has failed, perhaps because of the input that it was running.
+  void on_node_lost();
+
+  struct Progress {
+    Bytes output;  // for the client
+    Index since;   // the highest one in the frames
+    std::uint64_t errors = 0;
+    bool is_served = false;  // the node has answered a command, or has none to run
+  };
+  // Consumes frames until `bytes` is empty or one has another kind than kOutput, and returns that
+  // kind. Errors: kCorruption.
+  [[nodiscard]] Result<wire::FrameKind> receive(BytesView& bytes, Progress& progress, Instant now);
+  // Frees the input, and appends the output of an incomplete frame. The stream cannot move until
+  // these are answered.
+  void release(Bytes& output);
+
+  [[nodiscard]] bool can_move() const {
+    return input_begin_ <= place_.start && !is_frame_released_;
+  }
+  [[nodiscard]] bool has_unanswered_input() const { return place_.answered < input_end(); }
+  [[nodiscard]] bool ends_at_move() const { return place_.ends_at_move; }
+  [[nodiscard]] bool is_resumed() const { return attachments_ > 1; }
+  // These describe the current node.
+  [[nodiscard]] bool has_frame() const { return has_frame_; }
+  [[nodiscard]] bool is_waiting() const { return is_waiting_; }
+  [[nodiscard]] bool awaits_fence() const { return awaits_fence_; }
+  // The memory that release() frees.
+  [[nodiscard]] std::size_t held_bytes() const { return input_.size() + held_output_.size(); }
+
+ private:
+  [[nodiscard]] std::uint64_t input_end() const { return input_begin_ + input_.size(); }
+  // Sets frame_ if the header is complete.
+  [[nodiscard]] Status read_header(BytesView& bytes);
+  void apply(wire::StreamFrame& frame, Progress& progress, Instant now);
+
+  wire::StreamPlace place_;
+  Bytes state_;
+  Bytes input_;
+  std::uint64_t input_begin_ = 0;  // the position of input_[0]
+  Instant changed_at_{};           // the last input or answer
+  std::uint64_t suspect_ = 0;  // one node has failed while it ran the input before this position
+  std::uint64_t fatal_ = 0;    // see wire::StreamHello
+  std::uint64_t attachments_ = 0;
+
+  Bytes header_;                            // if it is incomplete
+  std::optional<wire::StreamFrame> frame_;  // its output_bytes count down
+  Bytes held_output_;                       // of frame_
+  bool is_frame_released_ = false;
+  bool has_frame_ = false;
+  bool is_waiting_ = false;
+  bool awaits_fence_ = false;
+};
+
+}  // namespace kvcluster::proxy

@@ -1,0 +1,185 @@
+#include "testing/sim/proxy/simulated_proxy.hpp"
+
+#include <numeric>
+#include <utility>
+
+#include "frontend/proxied/proxied_stream.hpp"
+#include "frontend/reports/status_json.hpp"
+#include "kv/codec/request_format.hpp"
+
+namespace kvcluster::sim {
+
+using proxy::ClientId;
+using proxy::NodeIndex;
+using proxy::Outcome;
+
+SimulatedProxy::SimulatedProxy(World& world, const Hosts& hosts, std::uint8_t nodes, Random random)
+    : world_(world),
+      hosts_(hosts),
+      random_(random),
+      order_(nodes),
+      checks_(nodes),
+      proxy_(make_options(), *this, now()) {
+  soon([this] { tick(); });
+}
+
+proxy::Proxy::Options SimulatedProxy::make_options() {
+  std::iota(order_.begin(), order_.end(), std::uint8_t{1});
+  for (std::size_t i = order_.size(); i > 1; --i)
+    std::swap(order_[i - 1], order_[random_.below(i)]);
+  proxy::Proxy::Options options{
+      Bytes(kv::kProxyIdBytes, '\0'), {}, world_.profile.proxy_held_bytes};
+  for (char& byte : options.id) byte = static_cast<char>(random_.next());
+  for (const std::uint8_t id : order_)
+    options.nodes.push_back({{fmt::format("node{}", id), 6379}, 6479});
+  return options;
+}
+
+void SimulatedProxy::soon(std::function<void()> action) {
+  world_.scheduler.call_at(now() + random_duration(random_, 2 * world_.profile.latency_min), 0,
+                           std::move(action));
+}
+
+void SimulatedProxy::log(std::string_view line) {
+  if (world_.trace.with_timeline()) world_.trace.record(now() - kOrigin, 0, "proxy", Bytes(line));
+}
+
+// --- checks of the nodes ---
+
+void SimulatedProxy::tick() {
+  if (is_stopped_) return;
+  for (NodeIndex node = 0; node < checks_.size(); ++node) start_check(node);
+  proxy_.tick(now());
+  world_.scheduler.call_at(now() + proxy::kCheckInterval, 0, [this] { tick(); });
+}
+
+// The kernel of a paused node accepts connections.
+Outcome SimulatedProxy::try_port(NodeIndex node) const {
+  Host& host = host_of(node);
+  if (!host.machine_up() || world_.network.is_isolated(host.id())) return Outcome::kUnreachable;
+  return host.running() && host.frontend().is_accepting() ? Outcome::kPassed : Outcome::kRefused;
+}
+
+void SimulatedProxy::check(NodeIndex node) {
+  checks_[node].must_repeat = checks_[node].is_running;
+  start_check(node);
+}
+
+void SimulatedProxy::start_check(NodeIndex node) {
+  if (std::exchange(checks_[node].is_running, true)) return;
+  soon([this, node, started_at = now()] { finish_check(node, started_at); });
+}
+
+void SimulatedProxy::finish_check(NodeIndex node, Instant started_at) {
+  Host& host = host_of(node);
+  const Outcome port = try_port(node);
+  proxy::CheckResult readiness{host.running() ? Outcome::kUnanswered : port, "no answer",
+                               started_at};
+  if (port == Outcome::kUnreachable) readiness.outcome = port;
+  if (readiness.outcome == Outcome::kUnanswered && !host.paused()) {
+    const frontend::NodeView& view = host.frontend().clients().parts().view;
+    const auto reason = frontend::not_ready_reason(view);
+    readiness = {reason ? Outcome::kNotReady : Outcome::kPassed, reason.value_or(""), started_at,
+                 frontend::stream_offer(view)};
+  } else if (readiness.outcome != Outcome::kRefused && now() - started_at < proxy::kCheckTimeout) {
+    return world_.scheduler.call_at(now() + proxy::kCheckTimeout / 4, 0,
+                                    [this, node, started_at] { finish_check(node, started_at); });
+  }
+  checks_[node].is_running = false;
+  proxy_.on_client_port(node, {port, "no answer", started_at}, now());
+  proxy_.on_readiness(node, std::move(readiness), now());
+  if (std::exchange(checks_[node].must_repeat, false)) start_check(node);
+}
+
+// --- connections to the nodes ---
+
+void SimulatedProxy::connect(ClientId client, NodeIndex node) {
+  const std::shared_ptr<Connection> connection = connections_.at(client);
+  soon([this, connection, node, attempt = ++connection->attempts_] {
+    const Outcome outcome = try_port(node);
+    if (connection->attempts_ != attempt || outcome == Outcome::kUnreachable) return;
+    if (outcome == Outcome::kPassed) {
+      connection->attached_at_ = now();
+      connection->node_ = std::make_shared<ClientStream>(world_, host_of(node), Link::kSharesFaults,
+                                                         Random(random_.next()),
+                                                         [this, weak = std::weak_ptr(connection)] {
+                                                           if (const auto owner = weak.lock())
+                                                             read_node(*owner);
+                                                         });
+    }
+    proxy_.on_connected(connection->id_, {outcome, "refused", now()}, now());
+    read_client(*connection);
+  });
+}
+
+void SimulatedProxy::disconnect(ClientId client) {
+  Connection& connection = *connections_.at(client);
+  ++connection.attempts_;
+  if (connection.node_) std::exchange(connection.node_, nullptr)->hang_up();
+}
+
+void SimulatedProxy::send_to_node(ClientId client, BytesView bytes) {
+  Connection& connection = *connections_.at(client);
+  connection.sent_at_ = now();
+  connection.node_->write(bytes);
+}
+
+void SimulatedProxy::read_node(Connection& connection) {
+  const std::shared_ptr<ClientStream> node = connection.node_;
+  const Bytes bytes = std::exchange(node->received(), {});
+  if (!bytes.empty()) proxy_.on_node_input(connection.id_, bytes, now());
+  if (connection.node_ == node && node->has_ended()) proxy_.on_node_end(connection.id_, now());
+}
+
+// --- clients ---
+
+std::shared_ptr<SimulatedProxy::Connection> SimulatedProxy::open(std::function<void()> on_change) {
+  const auto connection = std::make_shared<Connection>(*this, ++last_id_, std::move(on_change));
+  connections_.emplace(last_id_, connection);
+  proxy_.on_accepted(last_id_, now(), now());
+  return connection;
+}
+
+void SimulatedProxy::read_client(Connection& connection) {
+  if (!proxy_.wants_input(connection.id_)) return;
+  if (!connection.unread_.empty()) {
+    proxy_.on_client_input(connection.id_, std::exchange(connection.unread_, {}),
+                           /*is_encrypted=*/false, now());
+  }
+  if (!connection.has_hung_up_ || std::exchange(connection.is_hang_up_read_, true)) return;
+  connection.node_->shut_down();
+  proxy_.on_client_end(connection.id_, /*is_reset=*/random_.chance(1, 2));
+}
+
+void SimulatedProxy::send_to_client(ClientId client, BytesView bytes) {
+  Connection& connection = *connections_.at(client);
+  if (!connection.has_hung_up_) connection.received_ += bytes;
+  connection.notify();
+}
+
+void SimulatedProxy::close(ClientId client) {
+  const std::shared_ptr<Connection> connection = std::move(connections_.extract(client).mapped());
+  connection->is_closed_ = true;
+  connection->notify();
+}
+
+bool SimulatedProxy::has_hung_up(ClientId client) { return connections_.at(client)->has_hung_up_; }
+
+bool SimulatedProxy::Connection::write(BytesView bytes) {
+  unread_ += bytes;
+  proxy_.soon([self = shared_from_this()] { self->proxy_.read_client(*self); });
+  return true;
+}
+
+void SimulatedProxy::Connection::hang_up() {
+  has_hung_up_ = true;
+  write({});
+}
+
+void SimulatedProxy::Connection::notify() {
+  proxy_.soon([self = shared_from_this()] {
+    if (!self->has_hung_up_) self->on_change_();
+  });
+}
+
+}  // namespace kvcluster::sim

@@ -1,0 +1,105 @@
+// Runs proxy::Proxy between simulated clients and nodes. It replaces kvproxy::ProxyServer.
+//
+// The proxy is on the host of its clients, so no fault affects their connections to it. It reaches
+// a node unless that node is cut off.
+//
+// Not thread-safe.
+#pragma once
+
+#include <functional>
+#include <map>
+#include <memory>
+#include <vector>
+
+#include "proxy/proxy.hpp"
+#include "testing/sim/resp/resp_client.hpp"
+
+namespace kvcluster::sim {
+
+class SimulatedProxy final : proxy::Ports {
+ public:
+  class Connection;
+
+  // Uses the first `nodes` hosts.
+  SimulatedProxy(World& world, const Hosts& hosts, std::uint8_t nodes, Random random);
+
+  [[nodiscard]] std::shared_ptr<Connection> open(std::function<void()> on_change);
+  [[nodiscard]] const proxy::Proxy& decisions() const { return proxy_; }
+  // Ends the checks of the nodes.
+  void stop() { is_stopped_ = true; }
+
+ private:
+  struct Check {
+    bool is_running = false;
+    bool must_repeat = false;
+  };
+
+  [[nodiscard]] Instant now() const { return world_.scheduler.now(); }
+  [[nodiscard]] Host& host_of(proxy::NodeIndex node) const { return *hosts_[order_[node]]; }
+  [[nodiscard]] proxy::Proxy::Options make_options();
+  // Runs `action` as an event of its own, because the Proxy must not be reentered.
+  void soon(std::function<void()> action);
+  void tick();
+  [[nodiscard]] proxy::Outcome try_port(proxy::NodeIndex node) const;
+  void start_check(proxy::NodeIndex node);
+  void finish_check(proxy::NodeIndex node, Instant started_at);
+  void read_client(Connection& connection);
+  void read_node(Connection& connection);
+
+  void connect(proxy::ClientId client, proxy::NodeIndex node) override;
+  void disconnect(proxy::ClientId client) override;
+  void send_to_node(proxy::ClientId client, BytesView bytes) override;
+  void send_to_client(proxy::ClientId client, BytesView bytes) override;
+  void close(proxy::ClientId client) override;
+  bool has_hung_up(proxy::ClientId client) override;
+  void check(proxy::NodeIndex node) override;
+  void log(std::string_view line) override;
+
+  World& world_;
+  const Hosts& hosts_;
+  Random random_;
+  std::vector<std::uint8_t> order_;  // the IDs of the nodes, as the proxy prefers them
+  std::vector<Check> checks_;
+  proxy::Proxy proxy_;
+  std::map<proxy::ClientId, std::shared_ptr<Connection>> connections_;
+  proxy::ClientId last_id_ = 0;
+  bool is_stopped_ = false;
+};
+
+class SimulatedProxy::Connection final : public ClientEnd,
+                                         public std::enable_shared_from_this<Connection> {
+ public:
+  Connection(SimulatedProxy& proxy, proxy::ClientId id, std::function<void()> on_change)
+      : proxy_(proxy), id_(id), on_change_(std::move(on_change)) {}
+
+  bool write(BytesView bytes) override;
+  void hang_up() override;
+  [[nodiscard]] Bytes& received() override { return received_; }
+  [[nodiscard]] bool has_ended() const override { return is_closed_ || has_hung_up_; }
+
+  // The time at which the proxy last connected it to a node.
+  [[nodiscard]] Instant attached_at() const { return attached_at_; }
+  // The time at which the proxy last sent something to a node.
+  [[nodiscard]] Instant sent_at() const { return sent_at_; }
+  // The node's end of that connection, if it still exists.
+  [[nodiscard]] const std::shared_ptr<ClientStream>& node() const { return node_; }
+
+ private:
+  friend class SimulatedProxy;
+  void notify();
+
+  SimulatedProxy& proxy_;
+  proxy::ClientId id_;
+  std::function<void()> on_change_;
+  Bytes unread_;  // by the proxy
+  Bytes received_;
+  std::shared_ptr<ClientStream> node_;
+  std::uint64_t attempts_ = 0;
+  Instant attached_at_{};
+  Instant sent_at_{};
+  bool has_hung_up_ = false;
+  bool is_hang_up_read_ = false;
+  bool is_closed_ = false;
+};
+
+}  // namespace kvcluster::sim
