@@ -23,6 +23,7 @@ if TYPE_CHECKING:
     from kvcluster.process.timeline import Event
     from kvcluster.testing.chaos import ChaosOptions, run_chaos
     from kvcluster.testing.cluster_commands import Trial
+    from kvcluster.testing.cluster_proxy import ClusterProxy
     from kvcluster.testing.command_faults import CommandFault, CommandTarget, FaultNotFired
     from kvcluster.testing.key_contents import ContentHash
     from kvcluster.testing.link_faults import LinkQuality
@@ -42,6 +43,7 @@ else:
             "kvcluster.certificates": ["Authority"],
             "kvcluster.testing.chaos": ["ChaosOptions", "run_chaos"],
             "kvcluster.testing.cluster_commands": ["Trial"],
+            "kvcluster.testing.cluster_proxy": ["ClusterProxy"],
             "kvcluster.testing.command_faults": ["CommandFault", "CommandTarget", "FaultNotFired"],
             "kvcluster.testing.key_contents": ["ContentHash"],
             "kvcluster.testing.link_faults": ["LinkQuality"],
@@ -59,6 +61,7 @@ else:
 __all__ = [
     "Authority",
     "ChaosOptions",
+    "ClusterProxy",
     "CommandFault",
     "CommandTarget",
     "ContentHash",

@@ -10,10 +10,11 @@ from urllib.parse import quote
 from kvcluster.client.directory import Address
 from kvcluster.testing.cluster_hashes import ClusterHashes
 from kvcluster.testing.cluster_parts import Links, UrlProxy
+from kvcluster.testing.cluster_proxy import ClusterProxy
 
 
 class ClusterUrl(ClusterHashes):
-    """The connections to `url`.
+    """The connections to `url`, and `proxy`.
 
     The injected faults determine which nodes are lost. A health check would notice a fault late,
     and would close healthy connections on a busy machine.
@@ -23,6 +24,22 @@ class ClusterUrl(ClusterHashes):
         super().__init__(ids)
         self._proxy: UrlProxy | None = None
         self._links: Links | None = None
+        self._latest_proxy: ClusterProxy | None = None
+        self._proxied_ids: set[int] = set()
+
+    def proxy(self) -> ClusterProxy:
+        """Starts kvcluster's proxy in front of the nodes, and waits until it has chosen one.
+
+        Later calls return the same proxy. A proxy knows only the members at its start, so the first
+        call after `add_node` starts another one. The faults of `url` and of single commands do not
+        affect its connections.
+        """
+        self._check_caller()
+        if self._latest_proxy is None or not self._proxied_ids.issuperset(self.ids):
+            proxy = self._launch_proxy()
+            proxy.node()
+            self._latest_proxy, self._proxied_ids = proxy, set(self.ids)
+        return self._latest_proxy
 
     def cut_connections(self) -> None:
         """Closes all connections to `url`. Clients can reconnect at once."""
@@ -58,6 +75,10 @@ class ClusterUrl(ClusterHashes):
 
     def _url_login(self) -> str:
         return "" if self.password is None else f"default:{quote(self.password, safe='')}@"
+
+    def _launch_proxy(self) -> ClusterProxy:
+        """Starts a proxy for the nodes in `ids`. The cluster must stop it when it closes."""
+        raise NotImplementedError(f"{type(self).__name__} has no proxy")
 
     @abstractmethod
     def _client_proxy(self) -> UrlProxy: ...

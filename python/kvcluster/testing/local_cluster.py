@@ -23,6 +23,7 @@ from kvcluster.testing.disk_faults import LIBRARY, DiskFaults
 from kvcluster.testing.guard import Guard
 from kvcluster.testing.link_proxy import LinkProxy
 from kvcluster.testing.local_nodes import LocalNodes
+from kvcluster.testing.local_proxy import LocalProxy
 from kvcluster.testing.namespaces import NamespaceNetwork
 from kvcluster.testing.waiting import WAIT_SECONDS
 
@@ -104,6 +105,7 @@ class LocalCluster(LocalNodes):
         self.tls = tls
         self._ports: dict[int, ReservedPort] = {}
         self._peer_ports: dict[int, ReservedPort] = {}  # Behind the link proxy.
+        self._http_ports: dict[int, ReservedPort] = {}
         self._peer_addresses: dict[int, Address] = {}
         self._started = False
 
@@ -175,6 +177,9 @@ class LocalCluster(LocalNodes):
     def _release(self) -> None:
         self._command_faults.clear()
         self._close_url()  # Its proxy uses the probes.
+        self._latest_proxy = None
+        while self._native_proxies:
+            self._native_proxies.pop().close()
         for probe in self._probes.values():
             probe.close()
         if self._links is not None:
@@ -183,7 +188,7 @@ class LocalCluster(LocalNodes):
         for disk in self._disks.values():
             disk.close()
         self._disks.clear()
-        for port in (*self._ports.values(), *self._peer_ports.values()):
+        for port in (*self._ports.values(), *self._peer_ports.values(), *self._http_ports.values()):
             port.release()
         if self._guard is not None:
             try:
@@ -202,6 +207,21 @@ class LocalCluster(LocalNodes):
         self._reserve_ports([node])
         flags = {"join": ",".join(members)}
         self._plan(node, flags if replaces is None else {**flags, "replaces": replaces})
+
+    def _launch_proxy(self) -> LocalProxy:
+        if self._guard is None:
+            raise ValueError("the cluster is not running: call proxy() between start() and close()")
+        program = self._program.with_name("kv_proxy")  # An older release has none.
+        proxy = LocalProxy(
+            program if program.is_file() else find_binary("kv_proxy"),
+            [self._specs[node] for node in self.ids],
+            self.directory / f"proxy-{len(self._native_proxies) + 1}.log",
+            self._url_of,
+            self.client_options,
+        )
+        self._native_proxies.append(proxy)
+        self._guard.watch(proxy.pid)
+        return proxy
 
     def save_artifacts(self, destination: str | Path) -> None:
         """Saves the logs and the timeline to `destination`, unless `close` has removed the logs."""
@@ -245,6 +265,7 @@ class LocalCluster(LocalNodes):
     def _reserve_ports(self, ids: Iterable[int]) -> None:
         for node in ids:
             self._ports[node] = ReservedPort()
+            self._http_ports[node] = ReservedPort()
             self._peer_addresses[node] = (self._host(node), self._ports[node].number)
             if isinstance(self._links, LinkProxy):
                 self._peer_ports[node] = ReservedPort()
@@ -272,7 +293,7 @@ class LocalCluster(LocalNodes):
             peers=peers,
             host=self._host(node),
             prefix=namespaces.prefix(node) if namespaces is not None else (),
-            flags={**self._flags, **flags},
+            flags={"http-port": self._http_ports[node].number, **self._flags, **flags},
         )
         self._addresses[node] = self._specs[node].address
         self._prepare_disk(node)
@@ -317,5 +338,5 @@ class LocalCluster(LocalNodes):
 
     def _copy_logs(self, destination: Path) -> None:
         destination.mkdir(parents=True, exist_ok=True)
-        for log in self.directory.glob("node-*.log"):
+        for log in (*self.directory.glob("node-*.log"), *self.directory.glob("proxy-*.log")):
             shutil.copy(log, destination / log.name)

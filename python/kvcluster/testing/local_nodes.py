@@ -13,6 +13,7 @@ from kvcluster.testing import clock
 from kvcluster.testing.disk_faults import DiskFaults
 from kvcluster.testing.guard import Guard
 from kvcluster.testing.link_proxy import LinkProxy
+from kvcluster.testing.local_proxy import LocalProxy
 from kvcluster.testing.local_url import LocalUrl
 from kvcluster.testing.namespaces import NamespaceNetwork
 
@@ -31,6 +32,7 @@ class LocalNodes(LocalUrl):
         self._processes: dict[int, NodeProcess] = {}
         self._disks: dict[int, DiskFaults] = {}
         self._links: LinkProxy | NamespaceNetwork | None = None
+        self._native_proxies: list[LocalProxy] = []
         self._guard: Guard | None = None
         self._owner_pid = os.getpid()
 
@@ -127,4 +129,5 @@ class LocalNodes(LocalUrl):
 
     def _report(self) -> tuple[str, str]:
         title = f"The timeline of the cluster in {self.directory}:\n"
-        return title, summary_text(self._test_timeline()).rstrip()
+        timeline = summary_text(self._test_timeline()).rstrip()
+        return title, "\n".join([timeline, *(proxy.report() for proxy in self._native_proxies)])

@@ -42,7 +42,10 @@ class LocalUrl(ClusterMembers):
         A new connection goes to the leader, or to any node if there is no majority. It closes when
         its node exits, is paused or is partitioned from the majority.
         """
-        location = f"{self._url_login()}127.0.0.1:{self._client_proxy().port}"
+        return self._url_of(("127.0.0.1", self._client_proxy().port))
+
+    def _url_of(self, address: Address) -> str:
+        location = "{}{}:{}".format(self._url_login(), *address)
         if self._tls_files is None:
             return f"redis://{location}"
         return f"rediss://{location}?ssl_ca_certs={quote(self.client_options['ssl_ca_certs'])}"
