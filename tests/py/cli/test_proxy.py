@@ -82,7 +82,11 @@ def test_silent_node_is_skipped_and_an_abandoned_write_is_dropped(rig: Rig) -> N
     proxy.wait_for_line(f"using node 127.0.0.1:{ports[1][0]}")
     with proxy.connect() as impatient:
         impatient.sendall(b"late")
-    assert node_of(proxy.connect()) == healthy.number
+    patient = proxy.connect()
+    proxy.wait_for_metric("connections_total", 2)
+    rig.wait_for_checks([healthy], count=4)  # Both clients wait for the silent node.
+    healthy.is_ready = True
+    assert node_of(patient) == healthy.number
     proxy.wait_for_metric("connections", 1)
     assert healthy.received == b"?"
 
@@ -139,7 +143,8 @@ def test_wrong_client_port_is_reported(rig: Rig) -> None:
 def test_log_has_the_reason_as_text_and_no_connections(rig: Rig) -> None:
     proxy, node = rig.start(), rig.nodes[0]
     wait_until(lambda: proxy.log().count(" is ready") == 3, "the first checks")
-    before = proxy.wait_for_line("using node").string
+    assert node_of(proxy.connect()) is not None
+    before = proxy.wait_for_line("warning: connections are only passed through").string
     for _ in range(5):
         with proxy.connect() as client:
             assert node_of(client) is not None
@@ -271,7 +276,8 @@ def test_tls_passes_through_to_a_real_cluster(rig: Rig, start_cluster: StartClus
         cluster.pause(node)
         assert wait_until(lambda: client.get("k"), "a read", retry_on=redis.RedisError) == b"v"
         cluster.resume(node)
-    assert "warning:" not in proxy.log()
+    [warning] = re.findall("warning: .*", proxy.log())
+    assert "TLS connections are only passed through" in warning
 
 
 @pytest.mark.parametrize("stop", [signal.SIGTERM, signal.SIGINT])
