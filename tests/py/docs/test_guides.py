@@ -107,7 +107,7 @@ def test_fault_testing_examples_pass_except_for_the_bug(sandbox: Sandbox) -> Non
         f'! "{sys.executable}" -m pytest --disable-plugin-autoload '
         "-p kvcluster.testing.pytest_plugin test_*.py"
     )
-    assert "1 failed, 3 passed in" in output
+    assert "1 failed, 4 passed in" in output
     assert "pytest test_stock.py::test_each_buyer_takes_one_item --kv-seed=" in output
 
 
