@@ -225,6 +225,18 @@ void register_scripted_cluster(py::module_& module) {
       .def("trace_hash", &ScriptedCluster::trace_hash, "A hash of everything that has happened.")
       .def("log", &log_of, "The time, node, message and fields of each log record.")
       .def(
+          "start_proxy",
+          [](Self self, std::uint8_t last) { self.start_proxy(host_of(self, last).id()); },
+          py::arg("last_node"), "Starts a proxy for the nodes up to this one, unless it runs.")
+      .def("proxy_node", &ScriptedCluster::proxy_node, "The node that the proxy uses, or 0.")
+      .def(
+          "connect_to_proxy",
+          [](Self self) {
+            require(self.proxy_node() != 0, "the proxy has not chosen a node");
+            return self.connect(0);
+          },
+          "Opens a client connection through the proxy, and returns its ID.")
+      .def(
           "connect",
           [](Self self, std::uint8_t node) { return self.connect(host_of(self, node).id()); },
           py::arg("node"), "Opens a client connection, and returns its ID.")

@@ -65,6 +65,11 @@ class NodeChooser {
   [[nodiscard]] bool has_answered(NodeIndex node) const {
     return nodes_[node].readiness.has_answer();
   }
+  // Returns true if the node has not been ready yet, although it can be checked.
+  [[nodiscard]] bool is_starting(NodeIndex node) const {
+    return nodes_[node].readiness.passed_at == Instant::min() &&
+           !nodes_[node].has_blocked_http_port();
+  }
   // Such a node has died, or is stopping.
   [[nodiscard]] bool is_refusing(NodeIndex node) const {
     return nodes_[node].client_port.is(Outcome::kRefused);

@@ -20,6 +20,9 @@ constexpr Duration kPlainGrace = milliseconds(3000);
 constexpr Duration kStreamGrace = milliseconds(500);
 // The other nodes are known to be ready within this time of an election.
 constexpr Duration kUndecidedWait = 3 * kCheckInterval;
+// A node that is starting may not know its feature level. A connection that did not wait for it
+// would only be passed through, for as long as it lasts.
+constexpr Duration kOfferWait = kLongOutage / 2;
 
 }  // namespace
 
@@ -189,13 +192,14 @@ void Proxy::place(Client& client, Instant now) {
   if (now - client.stalled_since >= kLongOutage || (!node_ && chooser_.has_started()))
     return drop(client, "no node could serve it", now);
   if (!node_) return;
+  const bool may_offer = chooser_.is_starting(*node_) && now - client.stalled_since < kOfferWait;
   if (std::ranges::count(client.undecided, node_) > 0) {
     if (now - client.phase_since >= kUndecidedWait || client.undecided.size() >= chooser_.size())
       return drop(client, "no node knows whether its last write was applied", now);
     needs_epoch_ = true;
   } else if (client.epoch == epoch_) {
     needs_epoch_ = true;
-  } else if (client.mode == Mode::kUnused || offers_[*node_]) {
+  } else if (offers_[*node_] || (client.mode == Mode::kUnused && !may_offer)) {
     client.phase = Phase::kConnecting;
     client.phase_since = now;
     client.node = *node_;

@@ -178,8 +178,9 @@ void randomize_outages(Random random, Profile& profile) {
 // The data of its clients would exceed the quota of a run with evictions.
 void randomize_proxy(Random random, Profile& profile) {
   profile.proxy = !profile.eviction && random.chance(1, 4);
-  if (random.chance(1, 8)) profile.saved_reply_bytes = 2000;
+  if (random.chance(1, 5)) profile.saved_reply_bytes = 1300;  // about two replies
   if (random.chance(1, 8)) profile.proxy_held_bytes = 400;
+  profile.proxy_link_fault_permille = pick<std::uint32_t>(random, {0, 5, 20});
 }
 
 void randomize_initial_state(Random random, Profile& profile) {

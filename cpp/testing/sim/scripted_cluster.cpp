@@ -51,36 +51,48 @@ std::vector<std::uint64_t> ScriptedCluster::run(Duration end) {
   return std::exchange(changed_, {});
 }
 
+void ScriptedCluster::start_proxy(std::uint8_t last_id) {
+  if (proxy_) return;
+  proxy_.emplace(world_, nodes_, last_id, Link::kApplication,
+                 random_stream(world_.seed, Stream::kClients));
+}
+
 std::uint64_t ScriptedCluster::connect(std::uint8_t id) {
   const std::uint64_t connection = ++last_connection_;
-  connections_[connection] =
-      std::make_shared<ClientStream>(world_, node(id), Link::kApplication,
-                                     random_stream(world_.seed, Stream::kClients, connection),
-                                     [this, connection] { changed_.push_back(connection); });
+  const auto on_change = [this, connection] { changed_.push_back(connection); };
+  auto& [target, end] = connections_[connection];
+  target = id;
+  if (id == 0) {
+    end = proxy_->open(on_change);
+  } else {
+    end = std::make_shared<ClientStream>(world_, node(id), Link::kApplication,
+                                         random_stream(world_.seed, Stream::kClients, connection),
+                                         on_change);
+  }
   return connection;
 }
 
 void ScriptedCluster::write(std::uint64_t connection, BytesView bytes) {
   trace_.mix(hash_bytes(bytes));
-  connections_.at(connection)->write(bytes);
+  connections_.at(connection).second->write(bytes);
 }
 
 std::pair<Bytes, bool> ScriptedCluster::read(std::uint64_t connection) {
-  ClientStream& stream = *connections_.at(connection);
-  trace_.mix(hash_bytes(stream.received()));
-  return {std::exchange(stream.received(), {}), stream.has_ended()};
+  ClientEnd& end = *connections_.at(connection).second;
+  trace_.mix(hash_bytes(end.received()));
+  return {std::exchange(end.received(), {}), end.has_ended()};
 }
 
 void ScriptedCluster::close(std::uint64_t connection) {
-  connections_.at(connection)->hang_up();
+  connections_.at(connection).second->hang_up();
   connections_.erase(connection);
 }
 
 void ScriptedCluster::crash(std::uint8_t id, Host::CrashKind kind) {
   node(id).crash(kind, random_.below(3));  // before, between or after a write and its sync
   deliver_backlog(id);
-  for (const auto& [connection, stream] : connections_) {
-    if (stream->host().id() == id) changed_.push_back(connection);
+  for (const auto& [connection, target] : connections_) {
+    if (target.first == id) changed_.push_back(connection);
   }
 }
 

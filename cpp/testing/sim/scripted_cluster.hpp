@@ -16,7 +16,7 @@
 
 #include "settings/node_options.hpp"
 #include "testing/sim/cluster_core.hpp"
-#include "testing/sim/resp/client_stream.hpp"
+#include "testing/sim/proxy/simulated_proxy.hpp"
 
 namespace kvcluster::sim {
 
@@ -46,7 +46,13 @@ class ScriptedCluster final : ClusterCore {
   [[nodiscard]] std::uint64_t trace_hash() const { return trace_.hash(); }
   [[nodiscard]] const std::vector<LogRecord>& log() const { return log_; }
 
-  // Opens a client connection and returns its ID. Requires: the node is running.
+  // Starts a proxy for the nodes up to `last_id`, unless there is one already.
+  void start_proxy(std::uint8_t last_id);
+  // Returns the node that the proxy uses, or 0.
+  [[nodiscard]] std::uint8_t proxy_node() const { return proxy_ ? proxy_->node_in_use() : 0; }
+
+  // Opens a client connection and returns its ID. Requires: the node is running, or `id` is 0 and
+  // there is a proxy.
   [[nodiscard]] std::uint64_t connect(std::uint8_t id);
   void write(std::uint64_t connection, BytesView bytes);
   // Returns the bytes that have arrived, and whether the connection has ended.
@@ -67,7 +73,8 @@ class ScriptedCluster final : ClusterCore {
 
   Random random_;
   std::vector<LogRecord> log_;
-  std::map<std::uint64_t, std::shared_ptr<ClientStream>> connections_;
+  std::optional<SimulatedProxy> proxy_;
+  std::map<std::uint64_t, std::pair<std::uint8_t, std::shared_ptr<ClientEnd>>> connections_;
   std::uint64_t last_connection_ = 0;
   std::vector<std::uint64_t> changed_;
 };

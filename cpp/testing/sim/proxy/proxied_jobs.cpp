@@ -55,7 +55,7 @@ Task ProxiedWorkloads::produce(RespClient& client) {
 Task ProxiedWorkloads::consume(RespClient& client, Bytes queue) {
   Random& random = client.random();
   for (std::shared_ptr<SimulatedProxy::Connection> connection;;) {
-    co_await client.sleep_up_to(milliseconds(100));
+    co_await client.sleep_up_to(milliseconds(random.chance(1, 3) ? 3000 : 100));
     if (!client.is_open()) connection = connect(client);
     const Instant sent = now();
     const std::uint64_t timeout = random.between(2, 4);

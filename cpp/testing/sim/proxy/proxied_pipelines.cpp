@@ -36,6 +36,10 @@ auto ProxiedWorkloads::make_pipeline(Random& random, const Session& session) -> 
   for (std::uint64_t left = random.chance(1, 3) ? 1 : random.between(2, 8); left > 0; --left) {
     const std::uint64_t choice = random.below(in_transaction ? 2 : 14);
     const Bytes value = make_value(random, unique_value(), 150);
+    if (!in_transaction && random.chance(1, 12)) {  // a write that is not applied, and one that is
+      commands.push_back({"BLPOP", value, "0.001"});
+      commands.push_back({"LPUSH", value, "later"});
+    }
     const std::vector<Words> choices = {
         {"RPUSH", session.key, value},
         {in_transaction ? "EXEC" : "MULTI"},
@@ -114,8 +118,10 @@ void ProxiedWorkloads::check_reply(RespClient& client, Session& session, const W
     expected = fmt::format(
         "{}", fmt::join(std::span(list).last(std::min<std::size_t>(list.size(), 3)), ""));
     for (const kv::Reply& item : response.items()) actual += to_text(item);
-  } else if (name == "EXISTS") {
-    expected = "0";
+  } else if (name == "BLPOP") {
+    expected = response.is_nil() ? "" : "nil";
+  } else if (name == "EXISTS" || name == "LPUSH") {
+    expected = name == "LPUSH" ? "1" : "0";
   } else if (name == "WATCH") {
     session.watched.try_emplace(session.database, list.size());
   } else if (name == "MULTI") {

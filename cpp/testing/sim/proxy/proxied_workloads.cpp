@@ -13,7 +13,7 @@ ProxiedWorkloads::ProxiedWorkloads(World& world, const Hosts& hosts, Pause pause
     : world_(world),
       hosts_(hosts),
       pause_(std::move(pause)),
-      proxy_(world, hosts, world.profile.nodes,
+      proxy_(world, hosts, world.profile.nodes, Link::kSharesFaults,
              random_stream(world.seed, Stream::kClients, kFirstProxiedNumber - 1)) {
   const auto new_client = [this]() -> RespClient& {
     return clients_.emplace_back(world_, hosts_, kFirstProxiedNumber + clients_.size());

@@ -13,12 +13,14 @@ using proxy::ClientId;
 using proxy::NodeIndex;
 using proxy::Outcome;
 
-SimulatedProxy::SimulatedProxy(World& world, const Hosts& hosts, std::uint8_t nodes, Random random)
+SimulatedProxy::SimulatedProxy(World& world, const Hosts& hosts, std::uint8_t nodes, Link link,
+                               Random random)
     : world_(world),
       hosts_(hosts),
+      link_(link),
       random_(random),
       order_(nodes),
-      checks_(nodes),
+      links_(nodes),
       proxy_(make_options(), *this, now()) {
   soon([this] { tick(); });
 }
@@ -48,7 +50,7 @@ void SimulatedProxy::log(std::string_view line) {
 
 void SimulatedProxy::tick() {
   if (is_stopped_) return;
-  for (NodeIndex node = 0; node < checks_.size(); ++node) start_check(node);
+  for (NodeIndex node = 0; node < links_.size(); ++node) start_check(node);
   proxy_.tick(now());
   world_.scheduler.call_at(now() + proxy::kCheckInterval, 0, [this] { tick(); });
 }
@@ -56,17 +58,18 @@ void SimulatedProxy::tick() {
 // The kernel of a paused node accepts connections.
 Outcome SimulatedProxy::try_port(NodeIndex node) const {
   Host& host = host_of(node);
-  if (!host.machine_up() || world_.network.is_isolated(host.id())) return Outcome::kUnreachable;
+  if (is_down(node) || !host.machine_up() || world_.network.is_isolated(host.id()))
+    return Outcome::kUnreachable;
   return host.running() && host.frontend().is_accepting() ? Outcome::kPassed : Outcome::kRefused;
 }
 
 void SimulatedProxy::check(NodeIndex node) {
-  checks_[node].must_repeat = checks_[node].is_running;
+  links_[node].must_check_again = links_[node].is_checking;
   start_check(node);
 }
 
 void SimulatedProxy::start_check(NodeIndex node) {
-  if (std::exchange(checks_[node].is_running, true)) return;
+  if (std::exchange(links_[node].is_checking, true)) return;
   soon([this, node, started_at = now()] { finish_check(node, started_at); });
 }
 
@@ -85,13 +88,24 @@ void SimulatedProxy::finish_check(NodeIndex node, Instant started_at) {
     return world_.scheduler.call_at(now() + proxy::kCheckTimeout / 4, 0,
                                     [this, node, started_at] { finish_check(node, started_at); });
   }
-  checks_[node].is_running = false;
+  links_[node].is_checking = false;
   proxy_.on_client_port(node, {port, "no answer", started_at}, now());
   proxy_.on_readiness(node, std::move(readiness), now());
-  if (std::exchange(checks_[node].must_repeat, false)) start_check(node);
+  if (std::exchange(links_[node].must_check_again, false)) start_check(node);
 }
 
 // --- connections to the nodes ---
+
+// An action at the moment of the recovery stays behind the delayed ones.
+void SimulatedProxy::over_link(NodeIndex node, std::function<void()> action) {
+  NodeLink& link = links_[node];
+  if (link.delayed == 0 && !is_down(node)) return action();
+  ++link.delayed;
+  world_.scheduler.call_at(link.down_until, 0, [&link, delayed = std::move(action)] {
+    --link.delayed;
+    delayed();
+  });
+}
 
 void SimulatedProxy::connect(ClientId client, NodeIndex node) {
   const std::shared_ptr<Connection> connection = connections_.at(client);
@@ -100,12 +114,13 @@ void SimulatedProxy::connect(ClientId client, NodeIndex node) {
     if (connection->attempts_ != attempt || outcome == Outcome::kUnreachable) return;
     if (outcome == Outcome::kPassed) {
       connection->attached_at_ = now();
-      connection->node_ = std::make_shared<ClientStream>(world_, host_of(node), Link::kSharesFaults,
-                                                         Random(random_.next()),
-                                                         [this, weak = std::weak_ptr(connection)] {
-                                                           if (const auto owner = weak.lock())
-                                                             read_node(*owner);
-                                                         });
+      connection->node_index_ = node;
+      connection->node_ =
+          std::make_shared<ClientStream>(world_, host_of(node), link_, Random(random_.next()),
+                                         [this, attempt, weak = std::weak_ptr(connection)] {
+                                           if (const auto owner = weak.lock())
+                                             on_readable(owner, attempt);
+                                         });
     }
     proxy_.on_connected(connection->id_, {outcome, "refused", now()}, now());
     read_client(*connection);
@@ -115,20 +130,47 @@ void SimulatedProxy::connect(ClientId client, NodeIndex node) {
 void SimulatedProxy::disconnect(ClientId client) {
   Connection& connection = *connections_.at(client);
   ++connection.attempts_;
-  if (connection.node_) std::exchange(connection.node_, nullptr)->hang_up();
+  if (!connection.node_) return;
+  over_link(connection.node_index_, [node = std::exchange(connection.node_, nullptr)] {
+    if (!node->has_ended()) node->hang_up();
+  });
+}
+
+bool SimulatedProxy::maybe_fail_link(NodeIndex node) {
+  NodeLink& link = links_[node];
+  if (is_down(node) || link.delayed > 0 ||
+      !random_.chance(world_.profile.proxy_link_fault_permille, 1000))
+    return false;
+  link.down_until = now() + random_duration(random_, std::chrono::seconds(6));
+  return true;
 }
 
 void SimulatedProxy::send_to_node(ClientId client, BytesView bytes) {
   Connection& connection = *connections_.at(client);
   connection.sent_at_ = now();
-  connection.node_->write(bytes);
+  over_link(connection.node_index_, [node = connection.node_, copy = Bytes(bytes)] {
+    if (!node->has_ended()) node->write(copy);
+  });
+  if (!maybe_fail_link(connection.node_index_) || random_.chance(1, 2)) return;
+  connection.node_->hang_up();  // as by a firewall, whose reset reaches the proxy only later
+  soon([this, self = connection.shared_from_this(), attempt = connection.attempts_] {
+    on_readable(self, attempt);
+  });
 }
 
-void SimulatedProxy::read_node(Connection& connection) {
-  const std::shared_ptr<ClientStream> node = connection.node_;
-  const Bytes bytes = std::exchange(node->received(), {});
-  if (!bytes.empty()) proxy_.on_node_input(connection.id_, bytes, now());
-  if (connection.node_ == node && node->has_ended()) proxy_.on_node_end(connection.id_, now());
+void SimulatedProxy::on_readable(const std::shared_ptr<Connection>& connection,
+                                 std::uint64_t attempt) {
+  over_link(connection->node_index_, [this, connection, attempt] {
+    if (connection->attempts_ != attempt) return;
+    const std::shared_ptr<ClientStream> node = connection->node_;
+    Bytes& received = node->received();
+    const bool is_cut = !received.empty() && maybe_fail_link(connection->node_index_);
+    const Bytes bytes = received.substr(0, is_cut ? random_.below(received.size()) : Bytes::npos);
+    received.erase(0, bytes.size());
+    if (!bytes.empty()) proxy_.on_node_input(connection->id_, bytes, now());
+    if (is_cut) return soon([this, connection, attempt] { on_readable(connection, attempt); });
+    if (connection->node_ == node && node->has_ended()) proxy_.on_node_end(connection->id_, now());
+  });
 }
 
 // --- clients ---
@@ -147,7 +189,9 @@ void SimulatedProxy::read_client(Connection& connection) {
                            /*is_encrypted=*/false, now());
   }
   if (!connection.has_hung_up_ || std::exchange(connection.is_hang_up_read_, true)) return;
-  connection.node_->shut_down();
+  over_link(connection.node_index_, [node = connection.node_] {
+    if (!node->has_ended()) node->shut_down();
+  });
   proxy_.on_client_end(connection.id_, /*is_reset=*/random_.chance(1, 2));
 }
 

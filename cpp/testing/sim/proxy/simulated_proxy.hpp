@@ -1,7 +1,9 @@
 // Runs proxy::Proxy between simulated clients and nodes. It replaces kvproxy::ProxyServer.
 //
 // The proxy is on the host of its clients, so no fault affects their connections to it. It reaches
-// a node unless that node is cut off.
+// a node unless that node is cut off, or their link has failed
+// (Profile::proxy_link_fault_permille). Such a fault begins while a command is in flight, and only
+// delays the packets.
 //
 // Not thread-safe.
 #pragma once
@@ -21,17 +23,24 @@ class SimulatedProxy final : proxy::Ports {
   class Connection;
 
   // Uses the first `nodes` hosts.
-  SimulatedProxy(World& world, const Hosts& hosts, std::uint8_t nodes, Random random);
+  SimulatedProxy(World& world, const Hosts& hosts, std::uint8_t nodes, Link link, Random random);
 
   [[nodiscard]] std::shared_ptr<Connection> open(std::function<void()> on_change);
   [[nodiscard]] const proxy::Proxy& decisions() const { return proxy_; }
+  // Returns 0 if it has not chosen a node yet.
+  [[nodiscard]] std::uint8_t node_in_use() const {
+    const auto node = proxy_.chooser().node_in_use();
+    return node ? order_[*node] : 0;
+  }
   // Ends the checks of the nodes.
   void stop() { is_stopped_ = true; }
 
  private:
-  struct Check {
-    bool is_running = false;
-    bool must_repeat = false;
+  struct NodeLink {
+    bool is_checking = false;
+    bool must_check_again = false;
+    Instant down_until{};
+    std::size_t delayed = 0;  // actions that wait for the recovery
   };
 
   [[nodiscard]] Instant now() const { return world_.scheduler.now(); }
@@ -40,11 +49,17 @@ class SimulatedProxy final : proxy::Ports {
   // Runs `action` as an event of its own, because the Proxy must not be reentered.
   void soon(std::function<void()> action);
   void tick();
+  [[nodiscard]] bool is_down(proxy::NodeIndex node) const {
+    return now() < links_[node].down_until;
+  }
+  [[nodiscard]] bool maybe_fail_link(proxy::NodeIndex node);
+  // Runs `action` now, or when the link has recovered.
+  void over_link(proxy::NodeIndex node, std::function<void()> action);
   [[nodiscard]] proxy::Outcome try_port(proxy::NodeIndex node) const;
   void start_check(proxy::NodeIndex node);
   void finish_check(proxy::NodeIndex node, Instant started_at);
   void read_client(Connection& connection);
-  void read_node(Connection& connection);
+  void on_readable(const std::shared_ptr<Connection>& connection, std::uint64_t attempt);
 
   void connect(proxy::ClientId client, proxy::NodeIndex node) override;
   void disconnect(proxy::ClientId client) override;
@@ -57,9 +72,10 @@ class SimulatedProxy final : proxy::Ports {
 
   World& world_;
   const Hosts& hosts_;
+  Link link_;
   Random random_;
   std::vector<std::uint8_t> order_;  // the IDs of the nodes, as the proxy prefers them
-  std::vector<Check> checks_;
+  std::vector<NodeLink> links_;
   proxy::Proxy proxy_;
   std::map<proxy::ClientId, std::shared_ptr<Connection>> connections_;
   proxy::ClientId last_id_ = 0;
@@ -94,6 +110,7 @@ class SimulatedProxy::Connection final : public ClientEnd,
   Bytes unread_;  // by the proxy
   Bytes received_;
   std::shared_ptr<ClientStream> node_;
+  proxy::NodeIndex node_index_ = 0;
   std::uint64_t attempts_ = 0;
   Instant attached_at_{};
   Instant sent_at_{};
