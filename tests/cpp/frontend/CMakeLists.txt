@@ -43,3 +43,11 @@ kv_test(frontend
     request/session_test.cpp
     stats/stats_test.cpp
   DEPENDS frontend fmt::fmt nlohmann_json::nlohmann_json)
+
+kv_test(proxied
+  SOURCES
+    clients_fixture.cpp
+    proxied/closing_test.cpp
+    proxied/commands_in_flight_test.cpp
+    proxied/stream_state_test.cpp
+  DEPENDS frontend proxy fmt::fmt)

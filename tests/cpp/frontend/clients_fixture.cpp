@@ -149,6 +149,14 @@ std::string ClientsTest::field(const TestClient& client, const std::string& name
   return line.substr(begin, line.find(' ', begin) - begin);
 }
 
+void ClientsTest::replace_node() {
+  std::destroy_at(&clients);
+  all_clients.clear();
+  held.clear();
+  options.id = NodeId(options.id.value() + 1);
+  std::construct_at(&clients, view, static_cast<node::EventLog&>(*this));
+}
+
 void ClientsTest::run() {
   for (int iteration = 0; iteration < 1000; ++iteration) {
     for (TestClient& client : all_clients) {

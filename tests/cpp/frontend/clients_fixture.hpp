@@ -75,6 +75,9 @@ class ClientsTest : public ::testing::Test, node::EventLog, kv::ChangeObserver {
     return clients.parts().stats.limit_hits.counts().at(limit);
   }
 
+  // Continues as another node with the same state. The connections and requests of this one vanish.
+  void replace_node();
+
   // Runs event loop iterations until only timers remain.
   void run();
   void advance(Duration time);

@@ -36,12 +36,14 @@ kv_test(kv
     operation_levels_test.cpp
     overflow_test.cpp
     page_test.cpp
+    proxied_writes_test.cpp
     commands/redelivery_test.cpp
     random_history_test.cpp
     rdb_reader_test.cpp
     rehearsal_test.cpp
     reply_test.cpp
     request_encoding_test.cpp
+    saved_replies_test.cpp
     commands/scan_test.cpp
     sequence_test.cpp
     session_test.cpp

@@ -10,6 +10,7 @@
 #include "kv/commands/acl/user_commands.hpp"
 #include "kv/commands/generic/config_command.hpp"
 #include "kv/commands/queue/redelivery.hpp"
+#include "kv/state/proxy_epochs.hpp"
 
 namespace kvcluster::fuzz {
 namespace {
@@ -110,7 +111,7 @@ TEST_P(EntryCostShard, EveryDirectWriteIsBounded) {
   }
   check_all_forms({"KV.IMPORT", "BEGIN", "", "start", "REPLACE"});
 
-  std::array<Bytes, 6> internal;
+  std::array<Bytes, 7> internal;
   kv::encode_acl_setuser("user", {}, internal[0]);
   kv::encode_acl_deluser(std::array<BytesView, 1>{"user"}, internal[1]);
   internal[2] = kv::encode_settings(std::array<BytesView, 2>{"session-timeout", "60"}).value();
@@ -119,6 +120,7 @@ TEST_P(EntryCostShard, EveryDirectWriteIsBounded) {
   const kv::TableKey list(kv::Partition{0}, "list");
   kv::encode({.operation = kv::Operation::kEvict, .numbers = {INT64_MAX}, .args = {list.view()}},
              internal[5]);
+  kv::encode_proxy_fence(Bytes(kv::kProxyIdBytes, 'p'), 1, internal[6]);
   for (const Bytes& request : internal) check(request, "an internal write");
 
   for (std::uint8_t number = 0; kv::Operation{number} <= kv::Operation::kMax; ++number) {

@@ -2,6 +2,7 @@
 #include <gtest/gtest.h>
 
 #include <map>
+#include <utility>
 
 #include "kv/codec/operation_spec.hpp"
 
@@ -36,12 +37,12 @@ const LevelAdditions kFirstAdditions = {
     {163, 0x00}, {166, 0x02}, {167, 0x03}, {168, 0x00}, {169, 0x00}, {170, 0x00}, {171, 0x00},
     {176, 0x03}, {180, 0x00}, {181, 0x00}};
 const LevelAdditions kSecondAdditions = {{32, 0x08}, {112, 0x01}, {182, 0xFF}};
+const LevelAdditions kSixthAdditions = {{183, 0x00}};
 
 // Returns the first level that has the operation and all of `flags`, or 0.
 int pinned_level(unsigned code, unsigned flags) {
-  int level = 0;
-  for (const LevelAdditions* additions : {&kFirstAdditions, &kSecondAdditions}) {
-    ++level;
+  for (const auto& [level, additions] :
+       {std::pair(1, &kFirstAdditions), {2, &kSecondAdditions}, {6, &kSixthAdditions}}) {
     if (!additions->contains(code)) continue;
     flags &= ~additions->at(code);
     if (flags == 0) return level;

@@ -21,6 +21,18 @@ TEST(Readiness, PassesOnlyWithStatus200) {
     EXPECT_EQ(parse_readiness(other, true)->outcome, Outcome::kUnanswered) << other;
 }
 
+TEST(Readiness, HasTheOfferOfItsHeaderWhetherOrNotTheNodeIsReady) {
+  const auto offer = [](const Bytes& rest) {
+    return parse_readiness("HTTP/1.1 " + rest, true)->offer;
+  };
+  const wire::StreamOffer expected{"ab", 7, Index(9)};
+  EXPECT_EQ(offer("200 OK\r\nKvcluster-Streams: 1 ab 7 9\r\nA: b\r\n\r\n"), expected);
+  EXPECT_EQ(offer("503 No\r\nA: b\r\nKvcluster-Streams: 1 ab 7 9\r\n\r\nno leader\n"), expected);
+  EXPECT_FALSE(offer("200 OK\r\nKvcluster-Streams: 2 ab 7 9\r\n\r\n"));
+  EXPECT_FALSE(offer("200 OK\r\nKvcluster-Streams: 1 ab 7\r\n9\r\n\r\n"));
+  EXPECT_FALSE(offer("200 OK\r\n\r\nKvcluster-Streams: 1 ab 7 9\r\n")) << "that is the body";
+}
+
 TEST(Readiness, ReasonIsShortAndPrintable) {
   EXPECT_EQ(printable_line("a\x1b[2J\x7f\xc2\x9b\rb"), "a?[2J???");
   EXPECT_EQ(printable_line(Bytes(5000, 'x')).size(), 400);

@@ -54,15 +54,11 @@ class NodeChooserTest : public ::testing::Test {
     return std::exchange(running, hangs ? std::optional(next) : std::nullopt);
   }
 
-  void record(const Decisions& decisions) {
-    log.insert(log.end(), decisions.log.begin(), decisions.log.end());
-    evictions.insert(evictions.end(), decisions.evictions.begin(), decisions.evictions.end());
-  }
+  void record(const LogLines& lines) { log.insert(log.end(), lines.begin(), lines.end()); }
 
   void start_on_first_node() {
     run({kReady, kReady, kReady}, seconds(2));
     ASSERT_EQ(chooser.node_in_use(), 0);
-    chooser.on_connected(0);
     log.clear();
   }
 
@@ -71,7 +67,6 @@ class NodeChooserTest : public ::testing::Test {
   std::array<std::array<std::optional<CheckResult>, 2>, 3> pending;
   std::string reason = "reason";
   std::vector<std::string> log;
-  std::vector<Eviction> evictions;
 };
 
 TEST_F(NodeChooserTest, WaitsBrieflyForThePreferredNode) {
@@ -91,7 +86,7 @@ TEST_F(NodeChooserTest, DeadHostDoesNotDelayTheStart) {
 TEST_F(NodeChooserTest, StartsWithoutANodeIfAllAreDown) {
   run({kKilled, kKilled, kKilled}, kCheckInterval);
   EXPECT_TRUE(chooser.has_started());
-  EXPECT_FALSE(chooser.node_to_try({}, now));
+  EXPECT_FALSE(chooser.node_in_use());
   run({kKilled, kKilled, kReady}, kCheckInterval);
   EXPECT_EQ(chooser.node_in_use(), 2);
 }
@@ -111,23 +106,22 @@ TEST_F(NodeChooserTest, ElectionMovesNothing) {
   run({kLeaderless, kReady, kDeadHost}, milliseconds(750));
   run({kReady, kReady, kDeadHost}, seconds(5));
   EXPECT_EQ(chooser.moves(), 0);
-  EXPECT_THAT(evictions, IsEmpty());
 }
 
 TEST_F(NodeChooserTest, LeavesANodeThatIsNotReadyForASecondAndDoesNotReturn) {
   start_on_first_node();
   run({kLeaderless, kReady, kReady}, milliseconds(1250));
-  EXPECT_THAT(evictions, ElementsAre(Eviction{0, {}}));
+  EXPECT_EQ(chooser.node_in_use(), 1);
   EXPECT_THAT(log, Contains(HasSubstr("using node b:1 instead of a:1")));
   run({kReady, kReady, kReady}, seconds(30));
   EXPECT_EQ(chooser.node_in_use(), 1);
 }
 
-TEST_F(NodeChooserTest, LeavesARefusingNodeAtOnceButLetsItAnswer) {
+TEST_F(NodeChooserTest, LeavesARefusingNodeAtOnce) {
   start_on_first_node();
   run({kKilled, kReady, kReady}, kCheckInterval);
   EXPECT_EQ(chooser.node_in_use(), 1);
-  EXPECT_THAT(evictions, ElementsAre(Eviction{0, kStoppingGrace}));
+  EXPECT_TRUE(chooser.is_refusing(0));
 }
 
 TEST_F(NodeChooserTest, PrefersTheNodeThatWasReadyLastDuringAnElection) {
@@ -143,7 +137,7 @@ TEST_F(NodeChooserTest, LeavesADeadLeaderAsSoonAsTheElectionEnds) {
   run({kDeadHost, kReady, kReady}, seconds(1));
   run({kDeadHost, kLeaderless, kLeaderless}, seconds(1));
   run({kDeadHost, kReady, kReady}, kCheckInterval);
-  EXPECT_THAT(evictions, ElementsAre(Eviction{0, {}}));
+  EXPECT_EQ(chooser.node_in_use(), 1);
 }
 
 TEST_F(NodeChooserTest, OneSlowCheckClosesNothing) {
@@ -165,7 +159,6 @@ TEST_F(NodeChooserTest, LeavesAReadyNodeWhoseClientPortIsBlocked) {
   start_on_first_node();
   run({kBlockedClients, kReady, kReady}, milliseconds(1250));
   EXPECT_EQ(chooser.node_in_use(), 0);
-  EXPECT_EQ(chooser.node_to_try({}, now), 1);
   run({kBlockedClients, kReady, kReady}, seconds(1));
   EXPECT_EQ(chooser.node_in_use(), 1);
 }
@@ -181,12 +174,12 @@ TEST_F(NodeChooserTest, LongOutageAllowsABlockedNodeButNoFrozenOne) {
   EXPECT_EQ(chooser.node_in_use(), 0);
 }
 
-TEST_F(NodeChooserTest, ClosesTheConnectionsOfAFailedSecondChoice) {
+TEST_F(NodeChooserTest, LeavesOnRequestOnlyForAUsableNode) {
   start_on_first_node();
-  EXPECT_EQ(chooser.node_to_try({0}, now), 1);
-  chooser.on_connected(1);
-  run({kReady, kFrozen, kReady}, seconds(5));
-  EXPECT_THAT(evictions, ElementsAre(Eviction{1, {}}));
+  run({kReady, kReady, kLeaderless}, kCheckInterval);
+  EXPECT_THAT(chooser.leave({1}, "asks", now), IsEmpty());
+  EXPECT_THAT(chooser.leave({}, "asks", now),
+              ElementsAre("using node b:1 instead of a:1, which asks"));
 }
 
 TEST_F(NodeChooserTest, ChangingNumberInAReasonIsNotLoggedAgain) {
@@ -198,16 +191,12 @@ TEST_F(NodeChooserTest, ChangingNumberInAReasonIsNotLoggedAgain) {
   EXPECT_THAT(log, ElementsAre("node b:1 is not usable: it is not ready (no leader for 0 s)"));
 }
 
-TEST_F(NodeChooserTest, PagesShowTheNodes) {
+TEST_F(NodeChooserTest, StatusPageShowsTheNodes) {
   run({kReady, kLeaderless, kReady}, seconds(1));
   EXPECT_EQ(status_text(chooser, {.open = 2, .limit = 5}),
             "The proxy uses node a:1.\nThe proxy can serve.\nIt has 2 of at most 5 connections.\n\n"
             "Node a:1 is ready.\nNode b:1 is not usable: it is not ready (reason).\n"
             "Node c:1 is ready.\n");
-  const std::string metrics = metrics_text(chooser, {});
-  EXPECT_THAT(metrics, HasSubstr("\nkvcluster_proxy_usable_nodes 2\n"));
-  EXPECT_THAT(metrics, HasSubstr("\nkvcluster_proxy_node_usable{node=\"b:1\"} 0\n"));
-  EXPECT_THAT(metrics, HasSubstr("\nkvcluster_proxy_node_in_use{node=\"a:1\"} 1\n"));
 }
 
 }  // namespace

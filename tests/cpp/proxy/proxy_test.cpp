@@ -1,0 +1,364 @@
+#include "proxy/proxy.hpp"
+
+#include <gmock/gmock.h>
+
+#include <array>
+
+#include "proxy/frames.hpp"
+#include "proxy/status_pages.hpp"
+
+namespace kvcluster::proxy {
+namespace {
+
+using std::chrono::milliseconds;
+using std::chrono::seconds;
+using ::testing::Contains;
+using ::testing::EndsWith;
+using ::testing::HasSubstr;
+using wire::FrameKind;
+
+// Runs a proxy with three nodes, whose checks end at once. It starts on the first node.
+class ProxyTest : public ::testing::Test, Ports {
+ protected:
+  struct Node {
+    Outcome readiness = Outcome::kPassed;
+    Outcome client_port = Outcome::kPassed;
+    std::optional<wire::StreamOffer> offer = wire::StreamOffer{"c", 1, Index(5)};
+  };
+  struct Peer {
+    ClientId id = 0;
+    std::optional<NodeIndex> node{};
+    Bytes to_node{};  // on the current connection
+    Bytes to_client{};
+    bool is_connecting = false;
+    bool is_closed = false;
+    bool has_hung_up = false;
+  };
+
+  ProxyTest() { run(seconds(4)); }
+
+  void run(Duration length = kCheckInterval) {
+    for (const Instant end = now + length; now < end;) {
+      now += kCheckInterval;
+      for (NodeIndex index = 0; index < nodes.size(); ++index) {
+        const Node& node = nodes[index];
+        CheckResult readiness{node.readiness, "reason", now};
+        if (node.readiness <= Outcome::kNotReady) readiness.offer = node.offer;
+        proxy.on_readiness(index, readiness, now);
+        proxy.on_client_port(index, {node.client_port, "reason", now}, now);
+      }
+      proxy.tick(now);
+      finish_connecting();
+    }
+  }
+  void finish_connecting() {
+    for (auto& [id, peer] : peers) {
+      while (peer.is_connecting && nodes[*peer.node].client_port != Outcome::kUnreachable) {
+        peer.is_connecting = false;
+        proxy.on_connected(id, {nodes[*peer.node].client_port, "reason", now}, now);
+      }
+    }
+  }
+  Peer& accept() {
+    const ClientId id = peers.size() + 1;
+    peers[id].id = id;
+    proxy.on_accepted(id, now, now);
+    finish_connecting();
+    return peers[id];
+  }
+  void send(const Peer& peer, BytesView bytes, bool is_encrypted = false) {
+    ASSERT_TRUE(proxy.wants_input(peer.id));
+    proxy.on_client_input(peer.id, bytes, is_encrypted, now);
+  }
+  void answer(const Peer& peer, std::uint64_t position, BytesView output = {}) {
+    proxy.on_node_input(peer.id, frame_bytes({.place = answered_to(position)}, output), now);
+  }
+  void signal(const Peer& peer, FrameKind kind) {
+    proxy.on_node_input(peer.id, frame_bytes({.kind = kind, .place = answered_to(1)}), now);
+    finish_connecting();
+  }
+  // Returns a stream whose first byte is answered, and which has then sent `unanswered`.
+  Peer& open(BytesView unanswered = {}) {
+    Peer& peer = accept();
+    send(peer, "a");
+    answer(peer, 1);
+    if (!unanswered.empty()) send(peer, unanswered);
+    return peer;
+  }
+  void kill(NodeIndex node) { nodes[node] = {Outcome::kRefused, Outcome::kRefused}; }
+  void set_all(Outcome readiness, Outcome client_port = Outcome::kPassed) {
+    nodes.fill({readiness, client_port});
+  }
+  void expect_dropped(const Peer& peer, const std::string& reason) const {
+    EXPECT_TRUE(peer.is_closed);
+    EXPECT_THAT(lines, Contains(HasSubstr("closed a connection, because " + reason)));
+  }
+
+  Instant now{seconds(100)};
+  std::array<Node, 3> nodes;
+  std::map<ClientId, Peer> peers;
+  std::vector<std::string> lines;
+  Proxy proxy{{Bytes(16, 'p'), {{{"a", 1}, 2}, {{"b", 1}, 2}, {{"c", 1}, 2}}, 100}, *this, now};
+
+ private:
+  Peer& open_peer(ClientId id) {
+    EXPECT_FALSE(peers.at(id).is_closed);
+    return peers.at(id);
+  }
+  void connect(ClientId id, NodeIndex node) override {
+    EXPECT_FALSE(std::exchange(open_peer(id).node, node));
+    peers[id].is_connecting = true;
+  }
+  void disconnect(ClientId id) override {
+    open_peer(id).node.reset();
+    peers[id].to_node.clear();
+    peers[id].is_connecting = false;
+  }
+  void send_to_node(ClientId id, BytesView bytes) override {
+    EXPECT_TRUE(peers[id].node && !peers[id].is_connecting);
+    peers[id].to_node += bytes;
+  }
+  void send_to_client(ClientId id, BytesView bytes) override { open_peer(id).to_client += bytes; }
+  void close(ClientId id) override { open_peer(id).is_closed = true; }
+  bool has_hung_up(ClientId id) override { return peers[id].has_hung_up; }
+  void check(NodeIndex /*node*/) override {}
+  void log(std::string_view line) override { lines.emplace_back(line); }
+};
+
+TEST_F(ProxyTest, StreamsOfADeadNodeContinueInAHigherEpoch) {
+  Peer& busy = open("b");
+  Peer& idle = open();
+  Peer& unused = accept();
+  const std::uint64_t epoch = hello_in(busy.to_node).epoch;
+  kill(0);
+  for (const Peer* peer : {&busy, &idle, &unused}) proxy.on_node_end(peer->id, now);
+  EXPECT_FALSE(proxy.wants_input(busy.id));
+  run();
+  for (const Peer* peer : {&busy, &idle, &unused}) EXPECT_EQ(peer->node, 1);
+  EXPECT_GT(hello_in(busy.to_node).epoch, epoch);
+  EXPECT_EQ(hello_in(busy.to_node).epoch, hello_in(idle.to_node).epoch);
+  EXPECT_THAT(busy.to_node, EndsWith("KV.STREAM\r\nb"));
+  EXPECT_EQ(unused.to_node, "");
+  answer(busy, 2, "reply");
+  EXPECT_EQ(busy.to_client, "reply");
+  EXPECT_EQ(proxy.counters().closed, 0U);
+}
+
+TEST_F(ProxyTest, CloseByALivingNodeIsFinalAndMovesNoOtherStream) {
+  Peer& killed = open("b");
+  Peer& quitting = open("b");
+  Peer& other = open();
+  proxy.on_node_end(killed.id, now);
+  signal(quitting, FrameKind::kEnd);
+  proxy.on_readiness(0, {Outcome::kPassed, "", now - milliseconds(1), nodes[0].offer}, now);
+  EXPECT_FALSE(killed.is_closed) << "that check began before the close";
+  run();
+  EXPECT_TRUE(killed.is_closed && quitting.is_closed);
+  EXPECT_FALSE(hello_in(other.to_node).is_resumed);
+  EXPECT_EQ(proxy.counters().closed, 0U);
+}
+
+TEST_F(ProxyTest, CloseByANodeThatHasRestartedIsNotFinal) {
+  Peer& peer = open("b");
+  const std::uint64_t epoch = hello_in(peer.to_node).epoch;
+  proxy.on_node_end(peer.id, now);
+  nodes[0].offer->run_id = 2;
+  run();
+  EXPECT_EQ(peer.node, 0);
+  EXPECT_GT(hello_in(peer.to_node).epoch, epoch);
+}
+
+TEST_F(ProxyTest, StoppingNodeMayAnswerBusyConnectionsForAWhile) {
+  Peer& idle = open();
+  Peer& answered = open("b");
+  Peer& slow = open("b");
+  Peer& plain = accept();
+  send(plain, "tls", /*is_encrypted=*/true);
+  kill(0);
+  run();
+  EXPECT_EQ(idle.node, 1);
+  EXPECT_FALSE(proxy.wants_input(answered.id));
+  answer(answered, 2, "reply");
+  EXPECT_EQ(answered.node, 1);
+  EXPECT_EQ(slow.node, 0);
+  run(milliseconds(500));
+  EXPECT_EQ(slow.node, 1);
+  EXPECT_EQ(plain.node, 0);
+  run(milliseconds(2500));
+  expect_dropped(plain, "it was only passed through");
+}
+
+TEST_F(ProxyTest, FrozenNodeLosesItsConnectionsAtTheMove) {
+  Peer& peer = open("b");
+  nodes[0].readiness = Outcome::kUnanswered;
+  run(milliseconds(1500));
+  EXPECT_EQ(peer.node, 1);
+}
+
+TEST_F(ProxyTest, ElectionTouchesNoConnection) {
+  Peer& peer = open("b");
+  set_all(Outcome::kNotReady);
+  run(seconds(30));
+  set_all(Outcome::kPassed);
+  run(seconds(2));
+  EXPECT_FALSE(hello_in(peer.to_node).is_resumed);
+}
+
+TEST_F(ProxyTest, MoveIsIgnoredWhileNoNodeIsUsable) {
+  Peer& peer = open("bc");
+  set_all(Outcome::kNotReady);
+  run();
+  signal(peer, FrameKind::kMove);
+  answer(peer, 2, "error");
+  EXPECT_EQ(peer.to_client, "error");
+  nodes[2] = {};
+  run();
+  EXPECT_EQ(peer.node, 0);
+  proxy.on_node_input(peer.id,
+                      frame_bytes({.kind = FrameKind::kMove, .place = answered_to(2)}) +
+                          frame_bytes({.place = answered_to(3)}, "dropped"),
+                      now);
+  EXPECT_EQ(peer.node, 2);
+  EXPECT_EQ(peer.to_client, "error");
+}
+
+TEST_F(ProxyTest, UndecidedStreamTriesEveryNodeAndThenClosesAlone) {
+  Peer& peer = open("b");
+  Peer& other = open();
+  for (NodeIndex node = 0; node < 3; ++node) {
+    ASSERT_EQ(peer.node, node);
+    signal(peer, FrameKind::kUndecided);
+    run();
+  }
+  expect_dropped(peer, "no node knows whether its last write was applied");
+  EXPECT_EQ(other.node, 2);
+}
+
+TEST_F(ProxyTest, StreamClosesIfNoNodeServesItFor10Seconds) {
+  Peer& peer = open("b");
+  for (const Instant end = now + seconds(10); now < end; run()) {
+    ASSERT_TRUE(peer.node);
+    signal(peer, FrameKind::kMoveOrEnd);
+  }
+  if (peer.node) signal(peer, FrameKind::kMoveOrEnd);
+  expect_dropped(peer, "no node could serve it");
+}
+
+TEST_F(ProxyTest, ConnectionsCloseIfNoNodeIsReachableFor10Seconds) {
+  Peer& peer = open();
+  set_all(Outcome::kUnreachable, Outcome::kUnreachable);
+  run(seconds(10));
+  EXPECT_FALSE(peer.is_closed);
+  run();
+  expect_dropped(peer, "no node is reachable");
+}
+
+TEST_F(ProxyTest, StreamSurvivesARestartOfAllNodes) {
+  Peer& peer = open("b");
+  set_all(Outcome::kRefused, Outcome::kRefused);
+  proxy.on_node_end(peer.id, now);
+  run(seconds(8));
+  nodes[1] = {};
+  run();
+  EXPECT_EQ(peer.node, 1);
+}
+
+TEST_F(ProxyTest, NewClientOfARefusingNodeGetsTheNextOne) {
+  kill(0);
+  EXPECT_EQ(accept().node, 1);
+}
+
+TEST_F(ProxyTest, LargestStreamOverTheBudgetCannotMoveUntilItIsAnswered) {
+  Peer& answered = open(Bytes(101, 'b'));
+  answer(answered, 102);
+  Peer& large = open(Bytes(70, 'b'));
+  Peer& small = open(Bytes(40, 'b'));
+  EXPECT_EQ(proxy.held_bytes(), 40U);
+  EXPECT_EQ(proxy.counters().released, 2U);
+  kill(0);
+  run(seconds(1));
+  expect_dropped(large, "it had too much data in flight");
+  EXPECT_EQ(small.node, 1);
+  EXPECT_EQ(answered.node, 1);
+  proxy.on_client_end(small.id, /*is_reset=*/true);
+  EXPECT_EQ(proxy.held_bytes(), 0U);
+}
+
+TEST_F(ProxyTest, ConnectionIsPassedThroughWithTlsOrWithoutAnOffer) {
+  Peer& encrypted = accept();
+  send(encrypted, "hello", /*is_encrypted=*/true);
+  nodes[0].offer.reset();
+  run();
+  Peer& old = accept();
+  send(old, "hello");
+  for (const Peer* peer : {&encrypted, &old}) {
+    proxy.on_node_input(peer->id, "\x80", now);
+    EXPECT_EQ(peer->to_node + peer->to_client, "hello\x80");
+  }
+  EXPECT_EQ(proxy.counters().unprotected, 2U);
+  nodes[0].readiness = Outcome::kUnanswered;
+  run(seconds(2));
+  EXPECT_TRUE(encrypted.is_closed);
+  expect_dropped(old, "it was only passed through");
+}
+
+TEST_F(ProxyTest, RefusalReachesANewClientButIsNoReplyAfterAMove) {
+  Peer& moved = open("b");
+  Peer& fresh = accept();
+  send(fresh, "a");
+  proxy.on_node_input(fresh.id, "-ERR full\r\n", now);
+  EXPECT_EQ(fresh.to_client, "-ERR full\r\n");
+  signal(moved, FrameKind::kMove);
+  proxy.on_node_input(moved.id, "-ERR full\r\n", now);
+  expect_dropped(moved, "the next node refused it: ERR full");
+  EXPECT_EQ(moved.to_client, "");
+}
+
+TEST_F(ProxyTest, RefusedStateIsCountedAndLogged) {
+  Peer& peer = open();
+  signal(peer, FrameKind::kMove);
+  signal(peer, FrameKind::kEnd);
+  expect_dropped(peer, "its login or state was refused");
+}
+
+TEST_F(ProxyTest, MalformedFrameClosesItsConnection) {
+  Peer& peer = open("b");
+  proxy.on_node_input(peer.id, "+OK\r\n", now);
+  expect_dropped(peer, "its node sent a malformed frame");
+}
+
+TEST_F(ProxyTest, IdleSubscriberClosesAtAMove) {
+  Peer& peer = open();
+  proxy.on_node_input(peer.id, frame_bytes({.place = {1, 1, Index(1), false, true}}), now);
+  kill(0);
+  run();
+  expect_dropped(peer, "a subscription or a cache cannot move");
+}
+
+TEST_F(ProxyTest, NoOtherNodeGetsTheInputOfAClientThatHasHungUp) {
+  Peer& half_closed = open("bc");
+  Peer& unread = open("b");
+  Peer& fencing = open("b");
+  proxy.on_client_end(half_closed.id, /*is_reset=*/false);
+  answer(half_closed, 2, "reply");
+  EXPECT_EQ(half_closed.to_client, "reply");
+  unread.has_hung_up = true;
+  kill(0);
+  run(seconds(1));
+  EXPECT_TRUE(half_closed.is_closed && unread.is_closed);
+  ASSERT_EQ(fencing.node, 1);
+  proxy.on_client_end(fencing.id, /*is_reset=*/false);
+  EXPECT_TRUE(fencing.is_closed);
+}
+
+TEST_F(ProxyTest, MetricsShowTheNodes) {
+  nodes[1].readiness = Outcome::kNotReady;
+  run();
+  const std::string metrics = metrics_text(proxy, {});
+  EXPECT_THAT(metrics, HasSubstr("\nkvcluster_proxy_usable_nodes 2\n"));
+  EXPECT_THAT(metrics, HasSubstr("\nkvcluster_proxy_node_usable{node=\"b:1\"} 0\n"));
+  EXPECT_THAT(metrics, HasSubstr("\nkvcluster_proxy_node_in_use{node=\"a:1\"} 1\n"));
+}
+
+}  // namespace
+}  // namespace kvcluster::proxy
