@@ -47,6 +47,15 @@ void add_flags(CLI::App& app, ProxyFlags& flags) {
   app.add_option("--status", flags.status,
                  "Address for the status page, /metrics, /readyz and /livez")
       ->type_name("HOST:PORT");
+  app.add_option("--tls-cert-file", flags.tls.certificate,
+                 "The proxy's own certificate, with which TLS connections survive their node")
+      ->type_name("FILE");
+  app.add_option("--tls-key-file", flags.tls.key, "Private key for --tls-cert-file")
+      ->type_name("FILE");
+  app.add_option("--tls-ca-file", flags.tls.ca,
+                 "CAs that verify the nodes, and the clients if the nodes do [default: the "
+                 "system's CAs, for the nodes only]")
+      ->type_name("FILE");
   app.add_flag("--print")->group("");
 }
 
@@ -71,7 +80,9 @@ int run(int argc, char** argv) {
   auto options = parse_options(flags);
   if (!options) return report(kUsageError, options.error().context);
   std::ranges::shuffle(options->nodes, std::random_device());
-  const Status status = ProxyServer(std::move(*options)).run();
+  ProxyTls tls(options->tls, &log_line);
+  if (const Status opened = tls.open(); !opened) return report(kUsageError, opened.error().context);
+  const Status status = ProxyServer(std::move(*options), tls).run();
   return status ? 0 : report(kFailure, status.error().context);
 }
 

@@ -15,7 +15,6 @@ using proxy::Outcome;
 constexpr Duration kLookupInterval = std::chrono::seconds(2);
 // While /readyz passes, a check of the client port only looks for a wrong port or a firewall.
 constexpr Duration kClientPortInterval = std::chrono::seconds(2);
-constexpr std::size_t kMaxResponseBytes = 4096;
 
 }  // namespace
 
@@ -27,12 +26,13 @@ Instant monotonic_now() {
 NodeChecker::Probe::Probe(asio::io_context& io, Handler result_handler)
     : socket(io), timer(io), handler(std::move(result_handler)) {}
 
-NodeChecker::NodeChecker(asio::io_context& io, proxy::NodeAddress node, Handler on_readiness,
-                         Handler on_client_port)
+NodeChecker::NodeChecker(asio::io_context& io, proxy::NodeAddress node, ProxyTls& tls,
+                         Handler on_readiness, Handler on_client_port)
     : node_(std::move(node)),
       resolver_(io, node_.client),
       readiness_(io, std::move(on_readiness)),
-      client_port_(io, std::move(on_client_port)) {
+      client_port_(io, std::move(on_client_port)),
+      tls_(io, tls, node_) {
   std::error_code error;
   const auto literal = asio::ip::make_address(node_.client.host, error);
   error ? look_up() : void(address_ = literal);
@@ -107,24 +107,30 @@ void NodeChecker::on_connected(Probe& probe, const std::error_code& error) {
   if (error)
     return finish(probe, {Outcome::kUnreachable, probe.is_overdue ? "timed out" : error.message()});
   if (&probe == &client_port_) return finish(probe, {});
-  const std::string request = fmt::format(
-      "GET /readyz HTTP/1.1\r\nHost: {}\r\nConnection: close\r\n\r\n", node_.http().text());
   std::error_code ignored;  // The request fits an empty socket, and the read reports any failure.
   probe.socket.non_blocking(true, ignored);
-  probe.socket.write_some(asio::buffer(request), ignored);
+  probe.socket.write_some(asio::buffer(request()), ignored);
   response_.clear();
   read_response();
 }
 
+std::string NodeChecker::request() const {
+  return fmt::format("GET /readyz HTTP/1.1\r\nHost: {}\r\nConnection: close\r\n\r\n",
+                     node_.http().text());
+}
+
 // Reads once more after the timeout, because the proxy itself may have been the slow party.
 void NodeChecker::read_response() {
-  std::array<char, kMaxResponseBytes> bytes{};
+  std::array<char, proxy::kMaxReadinessBytes> bytes{};
   std::error_code error;
   response_.append(bytes.data(), readiness_.socket.read_some(asio::buffer(bytes), error));
   const bool has_ended =
-      (error && error != asio::error::would_block) || response_.size() >= kMaxResponseBytes;
-  if (auto result = proxy::parse_readiness(response_, has_ended))
-    return finish(readiness_, std::move(*result));
+      (error && error != asio::error::would_block) || response_.size() >= bytes.size();
+  if (auto result = proxy::parse_readiness(response_, has_ended)) {
+    // The result waits for the verification, so that the node's first clients are protected too.
+    return tls_.on_readiness(*result, {*address_, node_.http_port}, request(),
+                             [this, result] { finish(readiness_, *result); });
+  }
   if (readiness_.is_overdue) return finish(readiness_, {Outcome::kUnanswered, "timed out"});
   readiness_.socket.async_wait(tcp::socket::wait_read,
                                [this](const std::error_code&) { read_response(); });

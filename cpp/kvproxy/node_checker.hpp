@@ -16,6 +16,7 @@
 
 #include "base/bytes.hpp"
 #include "base/time.hpp"
+#include "kvproxy/node_tls.hpp"
 #include "net/background_resolver.hpp"
 #include "proxy/node_chooser.hpp"
 
@@ -27,7 +28,7 @@ class NodeChecker {
  public:
   using Handler = std::function<void(proxy::CheckResult)>;
 
-  NodeChecker(asio::io_context& io, proxy::NodeAddress node, Handler on_readiness,
+  NodeChecker(asio::io_context& io, proxy::NodeAddress node, ProxyTls& tls, Handler on_readiness,
               Handler on_client_port);
 
   // Starts the checks and the lookup that are due. Call it every proxy::kCheckInterval.
@@ -37,6 +38,7 @@ class NodeChecker {
 
   // Requires: a check has had another outcome than kUnresolved.
   [[nodiscard]] asio::ip::tcp::endpoint client_endpoint() const;
+  [[nodiscard]] NodeTls& tls() { return tls_; }
 
  private:
   // One kind of check, of which at most one is in progress.
@@ -58,6 +60,7 @@ class NodeChecker {
   void check_client_port();
   void connect(Probe& probe, std::uint16_t port);
   void on_connected(Probe& probe, const std::error_code& error);
+  [[nodiscard]] std::string request() const;
   void read_response();
   void finish(Probe& probe, proxy::CheckResult result);
 
@@ -69,6 +72,7 @@ class NodeChecker {
   Instant created_at_ = monotonic_now();
   Probe readiness_;
   Probe client_port_;
+  NodeTls tls_;
   Bytes response_;
   bool must_repeat_ = false;  // the check of /readyz
 };

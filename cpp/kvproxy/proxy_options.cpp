@@ -109,7 +109,11 @@ Result<ProxyOptions> parse_options(const ProxyFlags& flags) {
   if (!nodes) return std::unexpected(nodes.error());
   auto listen = parse_local_address(flags.listen, kRedisPort);
   if (!listen) return std::unexpected(listen.error());
-  ProxyOptions options{std::move(*nodes), std::move(*listen), flags.max_connections, std::nullopt};
+  const net::CertificateFiles& tls = flags.tls;
+  if (tls.certificate.empty() != tls.key.empty() || (tls.key.empty() && !tls.ca.empty()))
+    return invalid_flag("TLS requires both --tls-cert-file FILE and --tls-key-file FILE");
+  ProxyOptions options{std::move(*nodes), std::move(*listen), flags.max_connections, std::nullopt,
+                       tls};
   if (flags.status.empty()) return options;
   auto status = parse_local_address(flags.status, kStatusPort);
   if (!status) return std::unexpected(status.error());

@@ -8,6 +8,7 @@
 
 #include "base/endpoint.hpp"
 #include "base/result.hpp"
+#include "net/certificate_tls.hpp"
 #include "proxy/node_chooser.hpp"
 
 namespace kvcluster::kvproxy {
@@ -20,6 +21,7 @@ struct ProxyFlags {
   // Each connection takes two descriptors, so this number fits a limit of 16,384.
   std::size_t max_connections = 8000;
   std::string status;
+  net::CertificateFiles tls;
 };
 
 struct ProxyOptions {
@@ -27,6 +29,7 @@ struct ProxyOptions {
   Endpoint listen;
   std::size_t max_connections = 0;
   std::optional<Endpoint> status;
+  net::CertificateFiles tls;
 };
 
 // Errors: kInvalidArgument.

@@ -76,8 +76,10 @@ void log_line(std::string_view message) {
   (void)std::fputs(line.c_str(), stderr);  // A closed log must not stop the proxy.
 }
 
-ProxyServer::ProxyServer(ProxyOptions options)
-    : options_(std::move(options)), proxy_({random_id(), options_.nodes}, *this, monotonic_now()) {}
+ProxyServer::ProxyServer(ProxyOptions options, ProxyTls& tls)
+    : options_(std::move(options)),
+      tls_(tls),
+      proxy_({random_id(), options_.nodes}, *this, monotonic_now()) {}
 
 Status ProxyServer::run() {
   // Process 1 of a container ignores a signal that has no handler.
@@ -92,7 +94,7 @@ Status ProxyServer::run() {
   KV_TRY(listen());
   for (NodeIndex node = 0; node < chooser_.size(); ++node) {
     checkers_.emplace_back(
-        io_, options_.nodes[node],
+        io_, options_.nodes[node], tls_,
         [this, node](proxy::CheckResult result) {
           proxy_.on_readiness(node, std::move(result), monotonic_now());
           accept();
@@ -127,7 +129,11 @@ Status ProxyServer::listen() {
 }
 
 void ProxyServer::tick() {
-  for (NodeChecker& checker : checkers_) checker.tick();
+  const bool is_renewed = tls_.poll_files(monotonic_now());
+  for (NodeChecker& checker : checkers_) {
+    if (is_renewed) checker.tls().verify_again();
+    checker.tick();
+  }
   proxy_.tick(monotonic_now());
   remove_closed_relays();
   accept();
@@ -162,7 +168,7 @@ void ProxyServer::admit(asio::ip::tcp::socket client) {
   const Instant now = monotonic_now();
   const Instant opened_at = now - net::time_since_sending(client);
   const proxy::ClientId id = ++counts_.accepted;
-  relays_.emplace(id, std::make_shared<Relay>(proxy_, id, std::move(client)));
+  relays_.emplace(id, std::make_shared<Relay>(proxy_, tls_, id, std::move(client)));
   proxy_.on_accepted(id, opened_at, now);
 }
 

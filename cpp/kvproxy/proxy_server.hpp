@@ -17,6 +17,7 @@
 #include "base/result.hpp"
 #include "kvproxy/node_checker.hpp"
 #include "kvproxy/proxy_options.hpp"
+#include "kvproxy/proxy_tls.hpp"
 #include "kvproxy/relay.hpp"
 #include "net/flush_queue.hpp"
 #include "net/http_server.hpp"
@@ -31,7 +32,8 @@ void log_line(std::string_view message);
 
 class ProxyServer final : private proxy::Ports {
  public:
-  explicit ProxyServer(ProxyOptions options);
+  // Requires: `tls` is open, and outlives this object.
+  ProxyServer(ProxyOptions options, ProxyTls& tls);
 
   // Serves until SIGTERM or SIGINT. Errors: an address cannot be listened on.
   [[nodiscard]] Status run();
@@ -45,7 +47,7 @@ class ProxyServer final : private proxy::Ports {
   [[nodiscard]] net::HttpResponse serve_status(BytesView path);
 
   void connect(proxy::ClientId client, proxy::NodeIndex node) override {
-    relays_.at(client)->connect(checkers_[node].client_endpoint());
+    relays_.at(client)->connect(checkers_[node].client_endpoint(), checkers_[node].tls());
   }
   void disconnect(proxy::ClientId client) override { relays_.at(client)->disconnect(); }
   void send_to_node(proxy::ClientId client, BytesView bytes) override {
@@ -60,6 +62,7 @@ class ProxyServer final : private proxy::Ports {
   void log(std::string_view line) override { log_line(line); }
 
   ProxyOptions options_;
+  ProxyTls& tls_;
   net::FlushQueue flush_queue_;  // outlives the handlers in io_
   asio::io_context io_{1};
   asio::steady_timer tick_timer_{io_};

@@ -2,16 +2,22 @@
 // happens to their bytes.
 //
 // A side is read only while the other one has nothing left to send, so TCP slows down the sender.
+// A TLS handshake counts as something to send, so nothing passes until both ends are verified.
+// Either both sides use TLS, or neither does.
 //
 // Thread-safety: use only on the io_context thread.
 #pragma once
 
 #include <asio/ip/tcp.hpp>
+#include <asio/steady_timer.hpp>
 #include <cstdint>
 #include <memory>
 #include <optional>
+#include <string>
 #include <system_error>
 
+#include "kvproxy/node_tls.hpp"
+#include "kvproxy/proxy_tls.hpp"
 #include "kvproxy/relay_side.hpp"
 #include "proxy/proxy.hpp"
 
@@ -20,11 +26,11 @@ namespace kvcluster::kvproxy {
 // The handlers of its sockets keep a relay alive.
 class Relay : public std::enable_shared_from_this<Relay> {
  public:
-  // Requires: `proxy` exists whenever the io_context runs.
-  Relay(proxy::Proxy& proxy, proxy::ClientId id, asio::ip::tcp::socket client);
+  // Requires: `proxy`, `tls` and each `node_tls` exist whenever the io_context runs.
+  Relay(proxy::Proxy& proxy, ProxyTls& tls, proxy::ClientId id, asio::ip::tcp::socket client);
 
   // These implement proxy::Ports.
-  void connect(const asio::ip::tcp::endpoint& node);
+  void connect(const asio::ip::tcp::endpoint& node, NodeTls& node_tls);
   void disconnect();
   void send_to_node(BytesView bytes);
   void send_to_client(BytesView bytes);
@@ -35,7 +41,13 @@ class Relay : public std::enable_shared_from_this<Relay> {
   [[nodiscard]] bool finish_closing(Instant now);
 
  private:
+  void open_node_socket(const asio::ip::tcp::endpoint& node);
   void on_connected(const std::error_code& error);
+  // Returns false if the client's TLS must pass through.
+  bool end_client_tls();
+  void start_node_tls();
+  void flush_client();
+  void flush_node();
   void read_client();
   void read_node();
   void pass_on_reset();
@@ -45,11 +57,18 @@ class Relay : public std::enable_shared_from_this<Relay> {
   void await(RelaySide& side, asio::socket_base::wait_type event, bool& is_waiting, Action action);
 
   proxy::Proxy& proxy_;
+  ProxyTls& tls_;
   const proxy::ClientId id_;
   RelaySide client_;
   std::optional<RelaySide> node_;
+  NodeTls* node_tls_ = nullptr;
+  std::optional<std::string> client_check_;  // set if the proxy ends the client's TLS
+  std::unique_ptr<asio::steady_timer> handshake_timer_;
+  Instant node_handshake_at_{};
   std::uint64_t connections_ = 0;  // A handler of an earlier connection to a node does nothing.
   Instant active_at_{};            // after close(), the last time at which output was sent
+  bool is_unused_ = true;          // no byte has passed in either direction
+  bool is_counted_ = false;        // by NodeTls::queue_handshake()
   bool is_connected_ = false;
   bool is_closed_ = false;
 };

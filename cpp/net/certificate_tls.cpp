@@ -6,11 +6,13 @@
 #include <openssl/x509v3.h>
 #include <sys/stat.h>
 
+#include <array>
 #include <cerrno>
 #include <cstring>
 #include <ctime>
 #include <fstream>
 #include <optional>
+#include <set>
 #include <utility>
 
 #include "base/check.hpp"
@@ -84,6 +86,29 @@ Status load_ca(SSL_CTX* context, const std::string& ca) {
   KV_TRY(check_readable(ca));
   if (SSL_CTX_load_verify_file(context, ca.c_str()) == 1) return {};
   return invalid_file(ca, fmt::format("no PEM CA certificate found. {}", kPemAdvice));
+}
+
+// The digest does not depend on the order of the certificates or on the format of their file.
+std::string digest_of_cas(SSL_CTX* context) {
+  std::set<Bytes> certificates;
+  const auto* const objects = X509_STORE_get0_objects(SSL_CTX_get_cert_store(context));
+  for (int index = 0; index < sk_X509_OBJECT_num(objects); ++index) {
+    const X509* const certificate = X509_OBJECT_get0_X509(sk_X509_OBJECT_value(objects, index));
+    if (certificate == nullptr) continue;
+    unsigned char* encoded = nullptr;
+    const int size = i2d_X509_AUX(certificate, &encoded);  // includes its trust settings
+    KV_CHECK(size > 0, "cannot encode a CA certificate");
+    certificates.emplace(encoded, encoded + size);
+    OPENSSL_free(encoded);
+  }
+  Bytes all;
+  for (const Bytes& certificate : certificates) all += certificate;
+  std::array<unsigned char, SHA256_DIGEST_LENGTH> digest{};
+  KV_CHECK(EVP_Digest(all.data(), all.size(), digest.data(), nullptr, EVP_sha256(), nullptr) == 1,
+           "cannot compute SHA-256");
+  std::string text;
+  for (const unsigned char byte : digest) text += fmt::format("{:02x}", byte);
+  return text;
 }
 
 SSL_CTX* make_context(const SSL_METHOD* method) {
@@ -206,6 +231,8 @@ Result<std::shared_ptr<const ServerTls>> ServerTls::load(const CertificateFiles&
   SSL_CTX_set_verify(context,
                      SSL_VERIFY_PEER | (client_cert_optional ? 0 : SSL_VERIFY_FAIL_IF_NO_PEER_CERT),
                      nullptr);
+  tls->client_check_ = fmt::format("{} {}", client_cert_optional ? "optional" : kRequiredCheck,
+                                   digest_of_cas(context));
   return tls;
 }
 

@@ -33,6 +33,11 @@ class ServerTls {
 
   [[nodiscard]] std::unique_ptr<TlsChannel> accept() const;
 
+  // Describes which clients it accepts: "none" if it asks for no certificate, and otherwise
+  // "required" or "optional" and a digest of the CAs. Equal texts mean that the same clients pass.
+  [[nodiscard]] const std::string& client_check() const { return client_check_; }
+  static constexpr const char* kRequiredCheck = "required";
+
   // The validity period of the certificate.
   [[nodiscard]] std::chrono::sys_seconds not_before() const { return not_before_; }
   [[nodiscard]] std::chrono::sys_seconds not_after() const { return not_after_; }
@@ -41,6 +46,7 @@ class ServerTls {
   explicit ServerTls(ssl_ctx_st* context) : context_(context) {}
 
   ssl_ctx_st* context_;
+  std::string client_check_ = "none";
   std::chrono::sys_seconds not_before_{};
   std::chrono::sys_seconds not_after_{};
 };

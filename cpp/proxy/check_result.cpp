@@ -14,9 +14,13 @@ std::optional<CheckResult> parse_readiness(BytesView response, bool is_final) {
     return CheckResult{.outcome = Outcome::kUnanswered, .detail = "no HTTP response"};
   const BytesView status = response.substr(BytesView("HTTP/1.1").size());
   CheckResult result;
-  const Bytes header = "\r\n" + Bytes(wire::kStreamOfferHeader) + ": ";
-  if (const std::size_t found = response.find(header); found < head_size)
-    result.offer = wire::parse_stream_offer(printable_line(response.substr(found + header.size())));
+  const auto header = [&](BytesView name) {
+    const Bytes start = "\r\n" + Bytes(name) + ": ";
+    const std::size_t found = response.find(start);
+    return found < head_size ? printable_line(response.substr(found + start.size())) : "";
+  };
+  result.offer = wire::parse_stream_offer(header(wire::kStreamOfferHeader));
+  result.client_check = header("Kvcluster-Client-Certificates");
   if (status.starts_with(" 200")) return result;
   const bool has_reason = status.starts_with(" 503") && !body.empty();
   result.outcome = Outcome::kNotReady;

@@ -1,6 +1,7 @@
 // The result of checking a node's client port or its /readyz.
 #pragma once
 
+#include <cstddef>
 #include <cstdint>
 #include <optional>
 #include <string>
@@ -25,7 +26,10 @@ struct CheckResult {
   std::string detail;  // printable
   Instant started_at{};
   std::optional<wire::StreamOffer> offer{};
+  std::string client_check{};  // how the node verifies TLS clients, and empty if it has no TLS
 };
+
+inline constexpr std::size_t kMaxReadinessBytes = 4096;
 
 // Interprets the bytes that /readyz has sent so far. Returns nullopt if they are only the beginning
 // of a response and `is_final` is false. The caller sets `started_at`.

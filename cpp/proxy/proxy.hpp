@@ -77,6 +77,10 @@ class Proxy {
 
   // `result.outcome` is kPassed, kRefused or kUnreachable.
   void on_connected(ClientId id, CheckResult result, Instant now);
+  // Replaces on_connected() if the client must not use that node. Closes the client's connection.
+  void on_not_admitted(ClientId id, std::string_view reason, Instant now) {
+    drop(clients_.at(id), reason, now);
+  }
   void on_node_input(ClientId id, BytesView bytes, Instant now);
   void on_node_end(ClientId id, Instant now);
 

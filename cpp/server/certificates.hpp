@@ -39,6 +39,7 @@ class Certificates {
   [[nodiscard]] std::uint64_t handshake_failures() const;
   void reload() { watcher_.reload(); }
 
+  [[nodiscard]] const std::string& client_check() const { return current_->client_check(); }
   [[nodiscard]] std::uint64_t days_left() const;
   // Also true once the certificate has expired.
   [[nodiscard]] bool expires_soon() const;

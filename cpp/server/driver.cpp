@@ -204,7 +204,11 @@ Status Driver::listen_for_http() {
   }
   auto http = net::HttpServer::open(
       http_io_, http_flush_queue_, {options_.host, *options_.http_port},
-      [this](BytesView path) { return serve_endpoint(path, clients_.parts()); }, tls);
+      [this](BytesView path) {
+        return serve_endpoint(path, clients_.parts(),
+                              certificates_ ? certificates_->client_check() : BytesView());
+      },
+      tls);
   if (!http) return std::unexpected(std::move(http).error());
   http_ = std::move(*http);
   http_port_ = http_->port();

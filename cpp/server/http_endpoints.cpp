@@ -9,7 +9,8 @@
 
 namespace kvcluster::server {
 
-net::HttpResponse serve_endpoint(BytesView path, const frontend::Parts& parts) {
+net::HttpResponse serve_endpoint(BytesView path, const frontend::Parts& parts,
+                                 BytesView client_check) {
   if (path == "/") return {.content_type = "text/html; charset=utf-8", .body = kStatusPage};
   if (path == "/healthz") return {.body = "ok\n"};
   if (path == "/readyz") {
@@ -17,6 +18,8 @@ net::HttpResponse serve_endpoint(BytesView path, const frontend::Parts& parts) {
     net::HttpResponse response{.status = reason ? 503 : 200, .body = reason.value_or("ok") + "\n"};
     if (const auto offer = frontend::stream_offer(parts.view))
       response.headers = Bytes(wire::kStreamOfferHeader) + ": " + to_text(*offer) + "\r\n";
+    if (!client_check.empty())
+      response.headers += "Kvcluster-Client-Certificates: " + Bytes(client_check) + "\r\n";
     return response;
   }
   if (path == "/metrics") {

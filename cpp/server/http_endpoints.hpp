@@ -11,6 +11,10 @@ namespace kvcluster::server {
 // /healthz  200 while the node runs
 // /readyz   200 if the node is serving and knows the leader, otherwise 503 with the reason
 // /status   JSON
-[[nodiscard]] net::HttpResponse serve_endpoint(BytesView path, const frontend::Parts& parts);
+//
+// `client_check` is net::ServerTls::client_check(), or empty without TLS. Proxies read it from
+// a header of /readyz.
+[[nodiscard]] net::HttpResponse serve_endpoint(BytesView path, const frontend::Parts& parts,
+                                               BytesView client_check = {});
 
 }  // namespace kvcluster::server

@@ -92,6 +92,9 @@ proxy:
   # A full image name. By default, new proxies use the members' image, and running ones keep theirs.
   # `helm template` cannot see running proxies. Set this so that an upgrade does not restart them.
   image: ""
+  # Secret with the proxies' own tls.crt, tls.key and ca.crt. Without one, they pass TLS through.
+  # The default is the generated one, unless tls.existingSecret is set. "-" means none.
+  tlsSecret: ""
   # The most client connections of one host. Further clients are refused.
   maxConnections: 8000
   # How long a stopping proxy keeps serving. Keep it above the terminationGracePeriodSeconds of your

@@ -2,6 +2,7 @@
 
     ca/       The certificate authority. Nodes and clients do not need it.
     node-N/   The contents of /etc/kvcluster on node N.
+    proxy/    The certificate of the proxies. It does not list the nodes' own names.
     client/   Credentials for administrators and applications.
 
 These files are the only state, so a node that is added later inherits manual edits.
@@ -67,7 +68,7 @@ class ConfigDirectory:
 
     Attributes:
         days: Validity period of new certificates.
-        names: Additional names for new node certificates.
+        names: Additional names for new certificates of nodes and proxies.
         listen: The address that new nodes listen on, instead of one derived from their host.
     """
 
@@ -85,6 +86,10 @@ class ConfigDirectory:
     @property
     def client(self) -> Path:
         return self.path / "client"
+
+    @property
+    def proxy(self) -> Path:
+        return self.path / "proxy"
 
     def create(self, hosts: Sequence[str], *, client_certs: bool) -> list[Node]:
         """Writes the files of a new cluster."""
@@ -108,6 +113,7 @@ class ConfigDirectory:
             self._issue(authority, node, ["localhost", "127.0.0.1"])
         _write_directory(self.client, {name: files[name] for name in ("password", "ca.pem")})
         self._issue_client(authority)
+        self._issue_proxy(authority, nodes[0])
         self._write_environments(nodes)
         return nodes
 
@@ -122,11 +128,7 @@ class ConfigDirectory:
             for name, value in _read_settings(first.config).items()
             if not _NOT_INHERITED.fullmatch(name)
         }
-        names = [
-            name
-            for name in first.certificate.hosts()
-            if name != first.address[0] or is_loopback(name)
-        ]
+        names = _shared_names(first)
         for node in nodes:
             self._write_node(node, settings, files)
             self._issue(authority, node, names)
@@ -134,11 +136,12 @@ class ConfigDirectory:
         return nodes
 
     def renew(self) -> list[Node]:
-        """Replaces the certificates and keys of the nodes and the client. Keeps the CA."""
+        """Replaces the certificates and keys of nodes, proxy and client. Keeps the CA."""
         authority, nodes = self._open()
         for node, names in [(node, node.certificate.hosts()) for node in nodes]:
             self._issue(authority, node, names)
         self._issue_client(authority)
+        self._issue_proxy(authority, nodes[0])
         return nodes
 
     def _open(self) -> tuple[Authority, list[Node]]:
@@ -196,6 +199,14 @@ class ConfigDirectory:
     def _issue_client(self, authority: Authority) -> None:
         authority.issue("client", hosts=(), days=self.days, directory=self.client)
 
+    def _issue_proxy(self, authority: Authority, first: Node) -> None:
+        """Also creates the directory, which version 0.7.0 did not write."""
+        if not self.proxy.exists():
+            _write_directory(self.proxy, {"ca.pem": (first.directory / "ca.pem").read_text()})
+        current = Certificate.at(self.proxy, "proxy")
+        names = current.hosts() if current.file.exists() else _shared_names(first)
+        authority.issue("proxy", hosts=[*names, *self.names], days=self.days, directory=self.proxy)
+
     def _write_environments(self, nodes: Sequence[Node]) -> None:
         installed = _environment(nodes, _INSTALL_DIRECTORY, "node")
         for node in nodes:
@@ -216,6 +227,12 @@ class ConfigDirectory:
 def is_loopback(host: str) -> bool:
     address = _ip(host)
     return address.is_loopback if address else host == "localhost"
+
+
+def _shared_names(node: Node) -> list[str]:
+    """Returns the names in the node's certificate that are not specific to that node."""
+    hosts = node.certificate.hosts()
+    return [name for name in hosts if name != node.address[0] or is_loopback(name)]
 
 
 def _ip(host: str) -> ipaddress.IPv4Address | ipaddress.IPv6Address | None:

@@ -16,6 +16,10 @@ from kvcluster.client.directory import format_address
 if TYPE_CHECKING:
     from kvcluster.admin.config_directory import Node
 
+_PROXY_FILES = (
+    "--tls-cert-file proxy/proxy.pem --tls-key-file proxy/proxy.key --tls-ca-file proxy/ca.pem"
+)
+
 
 def init(
     hosts: Annotated[
@@ -36,8 +40,8 @@ def init(
         list[str] | None,
         typer.Option(
             metavar="NAME",
-            help="Additional name or IP address for the node certificates, such as that of a "
-            "load balancer. Repeatable.",
+            help="Additional name or IP address for the certificates of the nodes and the proxy, "
+            "such as that of a load balancer. Repeatable.",
         ),
     ] = None,
     listen: Annotated[
@@ -57,7 +61,7 @@ def init(
         bool, typer.Option("--add", help="Write the files of nodes that join the cluster in --out.")
     ] = False,
     renew: Annotated[
-        bool, typer.Option("--renew", help="Reissue the node and client certificates in --out.")
+        bool, typer.Option("--renew", help="Reissue the certificates in --out, except the CA.")
     ] = False,
 ) -> None:
     """Write the secrets, certificates and config files of a secured cluster.
@@ -83,6 +87,7 @@ def init(
     if renew:
         _show_nodes(config.renew())
         show.line("Copy node.pem and node.key to each node. It loads them without a restart.")
+        show.line(f"Copy the files in {config.proxy} to each proxy, which does the same.")
         show.line(f"If clients use certificates, give them the new files in {config.client}.")
         return
     if add:
@@ -108,8 +113,8 @@ def init(
     if add:
         show.line(f"Proxies do not learn of new members. Add {addresses} to their --nodes.")
     elif not is_loopback(names[0]):
-        show.line("Run a proxy on each application host, so that clients leave a host that dies:")
-        show.line(f"  kvcluster proxy --nodes {addresses}")
+        show.line(f"Copy {config.proxy} to each application host, and run a proxy there:")
+        show.line(f"  kvcluster proxy --nodes {addresses} {_PROXY_FILES}")
 
 
 def _show_nodes(nodes: Sequence[Node]) -> None:

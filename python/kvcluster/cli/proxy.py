@@ -43,12 +43,31 @@ def proxy(
             metavar="HOST:PORT", help="Address for the status page, /metrics, /readyz and /livez."
         ),
     ] = None,
+    tls_cert_file: Annotated[
+        str | None,
+        typer.Option(
+            metavar="FILE",
+            help="The proxy's own certificate, with which TLS connections survive their node.",
+        ),
+    ] = None,
+    tls_key_file: Annotated[
+        str | None, typer.Option(metavar="FILE", help="Private key for --tls-cert-file.")
+    ] = None,
+    tls_ca_file: Annotated[
+        str | None,
+        typer.Option(
+            metavar="FILE",
+            help="CAs that verify the nodes, and the clients if the nodes do. [default: the "
+            "system's CAs, for the nodes only]",
+        ),
+    ] = None,
     print_only: Annotated[bool, typer.Option("--print", hidden=True)] = False,
 ) -> None:
     """Run a proxy, so that an application reaches the cluster at one address on its own host.
 
-    Example: `kvcluster proxy --nodes 10.0.0.1,10.0.0.2,10.0.0.3`. The proxy disconnects the clients
-    of a failed node, even if its host no longer answers. It needs no password, and passes TLS on.
+    Example: `kvcluster proxy --nodes 10.0.0.1,10.0.0.2,10.0.0.3`. The proxy continues the
+    connections of a failed node on another one. It needs no password. For TLS it needs a
+    certificate of its own, and otherwise only passes those connections through.
     """
     options = {
         "--nodes": nodes or None,
@@ -56,6 +75,9 @@ def proxy(
         "--http-port": http_port,
         "--max-connections": max_connections,
         "--status": status,
+        "--tls-cert-file": tls_cert_file,
+        "--tls-key-file": tls_key_file,
+        "--tls-ca-file": tls_ca_file,
     }
     command = [str(find_binary("kv_proxy")), *(["--print"] if print_only else [])]
     for flag, value in options.items():

@@ -187,15 +187,17 @@ def proxy_unit_serves_after_a_crash_and_a_reboot(host: Host) -> None:
 
     assert host("systemctl is-enabled kvcluster-proxy || true") == "disabled"
     host(f"cat >/etc/kvcluster/proxy.env <<'END'\n{settings}\nEND")
+    host("cp -r /shared/proxy .")
     host(start.replace("sudo ", ""))
     wait_for_proxy()
+    assert "passed through" not in host("journalctl --unit kvcluster-proxy")
     host("systemctl kill --signal=KILL kvcluster-proxy")
     wait_for_proxy()
     node_starts_after_reboot(host)
     wait_for_proxy()
     host("systemctl disable --now kvcluster-proxy")
     assert host("systemctl show --value --property=Result kvcluster-proxy") == "success"
-    host("rm /etc/kvcluster/proxy.env")
+    host("rm -r /etc/kvcluster/proxy.env /etc/kvcluster-proxy; userdel kvcluster-proxy")
 
 
 def node_stops_cleanly(host: Host) -> None:

@@ -1,5 +1,7 @@
 """The files that `kvcluster init` writes."""
 
+import shlex
+import shutil
 import subprocess
 import tomllib
 from datetime import UTC, datetime
@@ -53,12 +55,26 @@ def test_every_node_has_a_data_directory_and_the_timeouts_of_the_chart(repositor
         assert settings(node).items() >= (expected | {"data-dir": "data"}).items()
 
 
-def test_suggested_proxy_checks_the_http_port_of_every_node() -> None:
+def test_suggested_proxy_has_every_node_and_its_own_files() -> None:
     output = CliRunner().invoke(app, "init 10.0.0.1 10.0.0.2:7000 fd00::3").output
-    command = output.splitlines()[-1].strip().removeprefix("kvcluster ")
-    configuration = CliRunner().invoke(app, f"{command} --print", catch_exceptions=False).output
-    for node, host in enumerate(("10.0.0.1", "10.0.0.2", "[fd00::3]"), 1):
-        assert f" {host}:{settings(node)['http-port']}\n" in configuration
+    words = shlex.split(output.splitlines()[-1])
+    flags = dict(zip(words[2::2], words[3::2], strict=True))
+    assert flags.keys() <= set(CliRunner().invoke(app, "proxy --help").output.split())
+    assert flags.pop("--nodes") == "10.0.0.1:9001,10.0.0.2:7000,[fd00::3]:9001"
+    assert [settings(node)["http-port"] for node in (1, 2, 3)] == [9101, 7100, 9101]
+    assert {OUT / file for file in flags.values()} == set((OUT / "proxy").iterdir())
+
+
+@pytest.mark.parametrize("is_from_0_7", [False, True])
+def test_proxy_certificate_has_only_the_shared_names(is_from_0_7: bool) -> None:
+    init("a b c --san redis")
+    certificate = Certificate.at(OUT / "proxy", "proxy")
+    assert certificate.hosts() == ["localhost", "127.0.0.1", "redis"]
+    if is_from_0_7:
+        shutil.rmtree(OUT / "proxy")
+    init("--renew --san cache")
+    assert certificate.hosts() == ["localhost", "127.0.0.1", "redis", "cache"]
+    assert (OUT / "proxy/ca.pem").read_text() == (OUT / "ca/ca.pem").read_text()
 
 
 def test_repeated_host_gets_next_port() -> None:
@@ -79,6 +95,8 @@ def test_secrets_are_private_and_go_only_where_needed() -> None:
     [
         ("sslserver", "node-1/node.pem", True),
         ("sslclient", "node-1/node.pem", True),
+        ("sslserver", "proxy/proxy.pem", True),
+        ("sslclient", "proxy/proxy.pem", True),
         ("sslclient", "client/client.pem", True),
         ("sslserver", "client/client.pem", False),
     ],
@@ -114,7 +132,9 @@ def test_renewal_changes_only_leaf_certificates() -> None:
     before, hosts = contents(), certificate.hosts()
     init("--renew --valid-for 90d")
     changed = {file.name for file, text in contents().items() if text != before[file]}
-    assert changed == {"node.pem", "node.key", "client.pem", "client.key"}
+    assert changed == {
+        f"{name}.{kind}" for name in ("node", "proxy", "client") for kind in ("pem", "key")
+    }
     assert certificate.hosts() == hosts
     assert (certificate.load().not_valid_after_utc - datetime.now(UTC)).days == 89
 

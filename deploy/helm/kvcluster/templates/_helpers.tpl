@@ -90,6 +90,23 @@ app.kubernetes.io/component: proxy
 {{- end -}}
 {{- end }}
 
+{{/*
+The Secret with the proxies' certificate, or nothing. The default applies neither to an image of
+0.7, nor to running proxies that lack it and keep their image, so an upgrade does not replace them.
+*/}}
+{{- define "kvcluster.proxySecret" -}}
+{{- $name := print (include "kvcluster.name" .) "-proxy" -}}
+{{- $running := (((lookup "apps/v1" "DaemonSet" .Release.Namespace $name).spec).template).spec -}}
+{{- $stays := and $running (not $running.volumes) (eq (first $running.containers).image (include "kvcluster.proxyImage" .)) -}}
+{{- $isOld := regexMatch `:0\.7\.\d+(@.*)?$` (.Values.proxy.image | default (print ":" .Values.image.tag)) -}}
+{{- if or (not .Values.tls.enabled) (eq (toString .Values.proxy.tlsSecret) "-") -}}
+{{- else if .Values.proxy.tlsSecret -}}
+{{ .Values.proxy.tlsSecret }}
+{{- else if not (or .Values.tls.existingSecret $isOld $stays) -}}
+{{ $name }}-tls
+{{- end -}}
+{{- end }}
+
 {{/* Metadata that all resources share. */}}
 {{- define "kvcluster.metadata" -}}
 {{- $release := dict "app.kubernetes.io/version" .Chart.AppVersion "app.kubernetes.io/managed-by" .Release.Service -}}

@@ -12,7 +12,8 @@
 {{- if contains ":0.6.0" $pod.image }}
 {{- fail (print "the proxies' image " $pod.image " cannot start with this chart. Set proxy.image to version 0.7.0 or later") }}
 {{- end }}
-# The proxy on every host. It disconnects the clients of a member whose host no longer answers.
+{{- $secret := include "kvcluster.proxySecret" . }}
+# The proxy on every host. It continues the connections of a failed member on another one.
 apiVersion: apps/v1
 kind: DaemonSet
 metadata:
@@ -39,7 +40,18 @@ spec:
       containers:
         - name: proxy
           {{- include "kvcluster.container" $pod | nindent 10 }}
+          {{- if $secret }}
+          command:
+            - /bin/sh
+            - -c
+            - |
+              {{- .Files.Get "files/start-proxy.sh" | trim | nindent 14 }}
+            - start-proxy.sh
+          volumeMounts:
+            - {name: tls, mountPath: /etc/kvcluster/tls}
+          {{- else }}
           command: [kvcluster, proxy]
+          {{- end }}
           args:
             - --listen=0.0.0.0:9001
             - --max-connections={{ $proxy.maxConnections | default 8000 | int }}
@@ -65,4 +77,9 @@ spec:
               exec: {command: [sleep, "{{ $shutdownSeconds }}"]}
           {{- $resources := dict "requests" (dict "cpu" "50m" "memory" "64Mi") "limits" (dict "memory" "512Mi") }}
           resources: {{ dig "resources" $resources $proxy | toJson }}
+      {{- with $secret }}
+      volumes:
+        - name: tls
+          secret: {secretName: {{ quote . }}, defaultMode: 0440}
+      {{- end }}
 {{- end }}

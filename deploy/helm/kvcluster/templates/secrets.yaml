@@ -16,9 +16,10 @@ by which Argo CD would prune them.
 {{- if and .Values.tls.enabled (not .Values.tls.existingSecret) }}
 {{- $host := include "kvcluster.host" . }}
 {{- $hosts := list $name (print $name "." .Release.Namespace) $host (print $host "." .Values.clusterDomain) }}
-{{- $_ := set $plan "hosts" (concat $hosts (list (print "*." (include "kvcluster.peerDomain" .)) "localhost" "127.0.0.1")) }}
+{{- $_ := set $plan "hosts" (concat $hosts (list "localhost" "127.0.0.1")) }}
+{{- $_ := set $plan "members" (print "*." (include "kvcluster.peerDomain" .)) }}
 {{- $_ := set $plan "extraNames" $extraNames }}
-{{- $secrets = concat $secrets (list (print $name "-tls") (print $name "-client-tls")) }}
+{{- $secrets = concat $secrets (list (print $name "-tls") (print $name "-client-tls") (print $name "-proxy-tls")) }}
 {{- with lookup "v1" "Secret" .Release.Namespace (print $name "-tls") }}
 {{- if ne (join "," $extraNames) (dig "metadata" "annotations" "kvcluster/extra-names" "" .) }}
 {{- fail (printf "Changing tls.extraNames needs new certificates, and clients will need the new CA. First run: kubectl -n %s delete secret %s-tls %s-client-tls" $.Release.Namespace $name $name) }}

@@ -33,6 +33,15 @@ def export_metrics(release: Release, members: int = 3) -> None:
         eventually(partial(_prints, release, fetch, expected), f"the metrics of {pod}")
 
 
+def end_tls(release: Release) -> None:
+    """The clients of a new release see the proxy's certificate, so none is only passed through."""
+    with under_load(release):
+        pass
+    for pod in release.pods("proxy", "{.items[*].metadata.name}"):
+        fetch = f"kubectl get --raw /api/v1/namespaces/default/pods/{pod}:8404/proxy/metrics"
+        assert _prints(release, fetch, "kvcluster_proxy_unprotected_connections_total 0")
+
+
 def _prints(release: Release, command: str, line: str) -> bool:
     return line in release.kube.shell(command).splitlines()
 

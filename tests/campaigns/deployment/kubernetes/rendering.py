@@ -128,6 +128,21 @@ def render_proxy(release: Release) -> None:
     assert new == old
 
 
+def render_proxy_certificate(release: Release) -> None:
+    for values, expected in {
+        "members=3": [f"{release.name}-proxy-tls"],
+        "proxy.image=kvcluster:0.10.7": [f"{release.name}-proxy-tls"],
+        "image.tag=0.7.0": [],
+        "proxy.tlsSecret=-": [],
+        "tls.enabled=false": [],
+        "tls.existingSecret=a": [],
+        "tls.existingSecret=a,proxy.tlsSecret=b": ["b"],
+    }.items():
+        pod = _render_with_proxy(release, values)["DaemonSet"]["template"]["spec"]
+        secrets = [volume["secret"]["secretName"] for volume in pod.get("volumes", [])]
+        assert secrets == expected, values
+
+
 def render_proxy_alerts(release: Release) -> None:
     """The alerts select exactly the release's two jobs, and Prometheus can reach the proxies."""
     specs = _render_with_proxy(release, "monitoring.enabled=true")

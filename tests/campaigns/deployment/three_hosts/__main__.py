@@ -201,8 +201,14 @@ def add_tls(site: Site) -> None:
         for node in site.members:
             (site.node(node).directory / "compose.override.yaml").write_text(text)
             site.follow(site.node(node), RESTART)
+        if text == optional:
+            shell(f"cp -r kvcluster-config/proxy .\n{page.block(TLS, 4).replace('sudo ', '')}")
+            settings = re.sub(r"kv1.*\.com", names.replace(" ", ","), page.block(TLS, 4, 1))
+            site.application.change_proxy(settings)
+            shell("docker compose up --wait redis")
         shell.wait_for(f"{cli} --tls --cacert /ca.pem hget hash 7 | grep -x 7")
         assert shell.succeeds(f"{cli} hget hash 7 | grep -x 7") == (text == optional)
+    assert "cannot end TLS" not in shell("docker compose logs redis")
     site.follow(site.node(2), BACKUPS)
     site.node(2).wait_for("ls backups/*.kvbackup")
 

@@ -50,8 +50,11 @@ class Application:
         shell(f"echo REDIS_PASSWORD={PASSWORD} >.env")
 
     def turn_node_into_proxy(self, settings: str) -> None:
-        self._node |= yaml.safe_load(settings)
         del self._node["volumes"]
+        self.change_proxy(settings)
+
+    def change_proxy(self, settings: str) -> None:
+        self._node |= yaml.safe_load(settings)
         self._save()
 
     def _save(self) -> None:
