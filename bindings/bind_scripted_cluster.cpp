@@ -224,10 +224,7 @@ void register_scripted_cluster(py::module_& module) {
            "RuntimeError if an invariant is violated.")
       .def("trace_hash", &ScriptedCluster::trace_hash, "A hash of everything that has happened.")
       .def("log", &log_of, "The time, node, message and fields of each log record.")
-      .def(
-          "start_proxy",
-          [](Self self, std::uint8_t last) { self.start_proxy(host_of(self, last).id()); },
-          py::arg("last_node"), "Starts a proxy for the nodes up to this one, unless it runs.")
+      .def("start_proxy", &ScriptedCluster::start_proxy, "Starts a proxy, unless it runs.")
       .def("proxy_node", &ScriptedCluster::proxy_node, "The node that the proxy uses, or 0.")
       .def(
           "connect_to_proxy",

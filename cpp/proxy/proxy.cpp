@@ -117,8 +117,7 @@ void Proxy::on_node_input(ClientId id, BytesView bytes, Instant now) {
     if (!kind) return drop(client, "its node sent a malformed frame", now);
     if (*kind != wire::FrameKind::kOutput && on_signal(client, *kind, now)) return move_if_due(now);
   }
-  const bool is_done = !client.stream.has_unanswered_input() || client.stream.is_waiting();
-  if (client.phase == Phase::kLeaving && is_done)
+  if (client.phase == Phase::kLeaving && !client.stream.has_unanswered_input())
     return detach(client, /*is_node_lost=*/false, now);
   fit_budget(now);
 }

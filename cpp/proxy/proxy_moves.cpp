@@ -164,7 +164,7 @@ void Proxy::begin_epoch(bool may_answer, Instant now) {
     const bool has_epoch = client.mode == Mode::kStream && client.phase != Phase::kConnecting;
     const bool stays = client.node == node_ && (!has_epoch || client.phase == Phase::kCut);
     if (client.phase == Phase::kLeaving || stays) return;
-    const bool is_busy = client.stream.has_unanswered_input() && !client.stream.is_waiting();
+    const bool is_busy = client.stream.has_unanswered_input() && !client.stream.awaits_fence();
     if (!may_answer || client.phase != Phase::kAttached || !(is_plain || is_busy))
       return detach(client, is_node_lost || client.phase == Phase::kCut, now);
     client.phase = Phase::kLeaving;

@@ -26,8 +26,8 @@ Bytes Stream::attach(wire::StreamHello hello, Instant now) {
   KV_CHECK(can_move(), "a stream that has passed its input or output on cannot move");
   hello.is_resumed = ++attachments_ > 1;
   hello.place = place_;
-  hello.sent = input_end();
-  hello.fatal = fatal_;
+  hello.sent = std::exchange(is_in_doubt_, true) ? input_end() : place_.answered;
+  hello.fatal = std::min(fatal_, hello.sent);
   if (has_unanswered_input())
     hello.waited_ms =
         static_cast<std::uint64_t>((now - changed_at_) / std::chrono::milliseconds(1));
@@ -76,6 +76,7 @@ Result<wire::FrameKind> Stream::receive(BytesView& bytes, Progress& progress, In
   while (!bytes.empty()) {
     if (!frame_) KV_TRY(read_header(bytes));
     if (!frame_) break;
+    if (frame_->kind == wire::FrameKind::kMoveOrEnd) is_in_doubt_ = !frame_->is_waiting;
     if (frame_->kind != wire::FrameKind::kOutput) return std::exchange(frame_, std::nullopt)->kind;
     const BytesView part = bytes.substr(0, frame_->output_bytes);
     bytes.remove_prefix(part.size());

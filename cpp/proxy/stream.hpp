@@ -72,6 +72,8 @@ class Stream {
   bool has_frame_ = false;
   bool is_waiting_ = false;
   bool awaits_fence_ = false;
+  bool is_in_doubt_ =
+      true;  // false if the last node has said that no node ran the unanswered input
 };
 
 }  // namespace kvcluster::proxy

@@ -4,7 +4,8 @@
 // The proxy sends KV.STREAM with a StreamHello. For a resumed stream, the stream's state and a
 // KV.STREAM without an argument follow. The rest is the client's input, from `start` on.
 //
-// The node sends only frames, each of which is a StreamFrame header followed by output for the client.
+// The node sends only frames, each of which is a StreamFrame header followed by output for the
+// client.
 #pragma once
 
 #include <cstddef>
@@ -81,7 +82,8 @@ struct StreamFrame {
   FrameKind kind = FrameKind::kOutput;
   std::uint64_t output_bytes = 0;
   StreamPlace place{};
-  bool is_waiting = false;   // the node runs no command of the stream
+  // The node runs no command of the stream. In kMoveOrEnd: no node has run an unanswered one.
+  bool is_waiting = false;
   std::uint64_t errors = 0;  // the replies that a move has replaced with an error
   std::optional<Bytes>
       state{};  // commands that restore the state at `place.start`, if it has changed

@@ -64,7 +64,7 @@ class Connection {
   // Tells the proxy of a stream that the node closes the socket although the client is not at
   // fault.
   void on_node_failed() {
-    if (pipeline_.stream() != nullptr) pipeline_.stream()->end(CloseReason::kNodeUnavailable);
+    if (pipeline_.stream() != nullptr) pipeline_.stream()->abort();
   }
 
   [[nodiscard]] const ClientState& client() const { return client_; }

@@ -1,5 +1,6 @@
 #include "frontend/proxied/framer.hpp"
 
+#include <algorithm>
 #include <utility>
 
 #include "base/mutant.hpp"
@@ -98,7 +99,8 @@ void Framer::signal(wire::FrameKind kind) {
   if (!has_ended_) send(kind);
 }
 
-void Framer::end(wire::FrameKind kind) {
+void Framer::end(wire::FrameKind kind, std::uint64_t acted_until) {
+  was_waiting_ = std::max(acted_until, undecided_until_) <= place_.answered;
   if (!std::exchange(has_ended_, true)) send(kind);
   staged_.consume(staged_.size());
 }

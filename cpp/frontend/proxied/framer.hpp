@@ -37,7 +37,8 @@ class Framer {
   // Sends the ready replies, and then a frame of this kind.
   void signal(wire::FrameKind kind);
   // Sends the last frame. The staged output and all later output are dropped.
-  void end(wire::FrameKind kind);
+  // The commands after `acted_until` have had no effect on this node.
+  void end(wire::FrameKind kind, std::uint64_t acted_until = UINT64_MAX);
   [[nodiscard]] std::size_t memory_bytes() const;
 
  private:

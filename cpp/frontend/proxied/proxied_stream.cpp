@@ -81,6 +81,7 @@ bool ProxiedStream::may_run(const CommandCall& call, const kv::Command* command)
   args_ = call.args;
   if (command == nullptr) return true;
   may_change_state_ |= command->has(kv::Command::kNodeLocal);
+  if (is_node_command(*command, call.args)) acted_until_ = end_;
   if (!is_input_ || is_replayed() || end_ > hello_.sent || client_.transaction.active())
     return true;
   // The reply of such a write is sent unchanged, so its handler need not run.
@@ -207,6 +208,11 @@ bool ProxiedStream::prepare(std::uint64_t id, Mode mode) {
   if (fate == Fate::kRuns) {
     if (is_in_doubt && !is_write) doubt_.on_read(id, *command_, args_);
     if (!is_write) return true;
+    if (waiting.kind == ReplyKind::kBlocking) {
+      attempt_ = id;
+    } else {
+      acted_until_ = end_;
+    }
     tag_.clear();
     kv::encode(kv::StreamTag{hello_.proxy, hello_.epoch, hello_.stream, end_,
                              waiting.kind == ReplyKind::kBlocking,
@@ -240,6 +246,12 @@ void ProxiedStream::on_write() {
 
 void ProxiedStream::on_completion(replica::Completion& completion) {
   framer_.set_awaits_fence(false);
+  if (attempt_ == completion.id) {
+    attempt_.reset();
+    const bool found_nothing = completion.outcome == replica::Completion::Outcome::kReplied &&
+                               std::holds_alternative<kv::Nil>(completion.reply.value);
+    if (!found_nothing) acted_until_ = end_;
+  }
   if (doubt_.on_completion(completion)) framer_.count_error();
 }
 
@@ -258,7 +270,8 @@ void ProxiedStream::flush() {
 }
 
 void ProxiedStream::end(CloseReason reason) {
-  framer_.end(is_outage(reason) ? FrameKind::kMoveOrEnd : FrameKind::kEnd);
+  framer_.end(is_outage(reason) ? FrameKind::kMoveOrEnd : FrameKind::kEnd,
+              attempt_ ? end_ : acted_until_);
 }
 
 std::size_t ProxiedStream::memory_bytes() const {

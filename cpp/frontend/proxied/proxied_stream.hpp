@@ -56,6 +56,8 @@ class ProxiedStream final : StreamHooks {
   void flush();
   // Sends the last frame.
   void end(CloseReason reason);
+  // Like end(), for a connection whose commands may still be running.
+  void abort() { framer_.end(wire::FrameKind::kMoveOrEnd); }
   [[nodiscard]] std::size_t memory_bytes() const;
 
  private:
@@ -91,6 +93,9 @@ class ProxiedStream final : StreamHooks {
   std::uint64_t begin_ = consumed_;  // of the current command
   std::uint64_t end_ = consumed_;
   std::uint64_t transaction_begin_ = consumed_;
+  // This node may have run a write or a command of its own before this position.
+  std::uint64_t acted_until_ = 0;
+  std::optional<std::uint64_t> attempt_;  // the request of a blocking write, until it finds nothing
   const kv::Command* command_ = nullptr;  // set from may_run() to end_command(), like args_
   Args args_;
   bool is_input_ = false;  // the current command is the client's

@@ -51,9 +51,9 @@ std::vector<std::uint64_t> ScriptedCluster::run(Duration end) {
   return std::exchange(changed_, {});
 }
 
-void ScriptedCluster::start_proxy(std::uint8_t last_id) {
+void ScriptedCluster::start_proxy() {
   if (proxy_) return;
-  proxy_.emplace(world_, nodes_, last_id, Link::kApplication,
+  proxy_.emplace(world_, nodes_, kMaxNodes, Link::kApplication,
                  random_stream(world_.seed, Stream::kClients));
 }
 

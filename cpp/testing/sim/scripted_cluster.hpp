@@ -46,8 +46,8 @@ class ScriptedCluster final : ClusterCore {
   [[nodiscard]] std::uint64_t trace_hash() const { return trace_.hash(); }
   [[nodiscard]] const std::vector<LogRecord>& log() const { return log_; }
 
-  // Starts a proxy for the nodes up to `last_id`, unless there is one already.
-  void start_proxy(std::uint8_t last_id);
+  // Starts a proxy for all present and future nodes, unless there is one already.
+  void start_proxy();
   // Returns the node that the proxy uses, or 0.
   [[nodiscard]] std::uint8_t proxy_node() const { return proxy_ ? proxy_->node_in_use() : 0; }
 

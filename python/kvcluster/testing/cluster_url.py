@@ -76,9 +76,9 @@ class ClusterUrl(ClusterHashes):
     def _url_login(self) -> str:
         return "" if self.password is None else f"default:{quote(self.password, safe='')}@"
 
+    @abstractmethod
     def _launch_proxy(self) -> ClusterProxy:
         """Starts a proxy for the nodes in `ids`. The cluster must stop it when it closes."""
-        raise NotImplementedError(f"{type(self).__name__} has no proxy")
 
     @abstractmethod
     def _client_proxy(self) -> UrlProxy: ...

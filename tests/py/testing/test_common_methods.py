@@ -33,6 +33,16 @@ def test_writes_continue_without_the_leader(any_cluster, fault):
     assert "became_leader" in {event.name for event in any_cluster.timeline()}
 
 
+@pytest.mark.parametrize("fault", ["kill", "stop", "pause", "isolate"])
+def test_connection_through_the_proxy_outlasts_its_node(any_cluster, fault):
+    proxy = any_cluster.proxy()
+    with proxy.client(retry=None, socket_timeout=CALL_SECONDS, db=3) as client:
+        assert client.incr("n") == 1
+        getattr(any_cluster, fault)(failed := proxy.node())
+        assert client.incr("n") == 2
+    assert proxy.node() != failed
+
+
 def test_exit_codes(any_cluster):
     assert any_cluster.stop(1) == 0
     any_cluster.kill(2)

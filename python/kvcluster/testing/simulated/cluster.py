@@ -36,6 +36,7 @@ from kvcluster.testing.simulated.parts import (
     SimulatedLinks,
     SimulatedProcess,
 )
+from kvcluster.testing.simulated.proxy import SimulatedProxy
 from kvcluster.testing.simulated.random_faults import KINDS, RandomFaults
 from kvcluster.testing.simulated.report import timeline_lines
 from kvcluster.testing.simulated.scheduler import Scheduler
@@ -358,6 +359,10 @@ class SimulatedCluster(ClusterMembers):
 
     def _forget(self, node: int) -> None:
         del self._processes[node]
+
+    def _launch_proxy(self) -> SimulatedProxy:
+        self._check_open()
+        return SimulatedProxy(self._core, self._url_login(), self.client_options)
 
     def _client_proxy(self) -> Connections:
         return self._connections

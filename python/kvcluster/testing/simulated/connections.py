@@ -18,6 +18,8 @@ from kvcluster.testing.simulated.scheduler import Scheduler, ThreadGroup
 
 DOMAIN = "kvcluster.invalid"
 PORT = 6379
+PROXY_ADDRESS = f"proxy.{DOMAIN}", PORT
+_PROXY = -1  # In place of a node's ID.
 _ROUND_TRIP_SECONDS = 0.0003
 _CONNECT_SECONDS = 127.0  # Linux gives up on a silent host after this time.
 _POLL_SECONDS = 0.005
@@ -35,6 +37,7 @@ class Sent:
     time_us: int
     sender: ThreadGroup
     command: Command
+    proxy_node: int = 0  # The node that the proxy was using, if the command went through it.
     reply: bytes | None = None  # Its start.
 
 
@@ -73,6 +76,9 @@ class Connections:
         timeout = connection.socket_connect_timeout or _CONNECT_SECONDS
         deadline = self.scheduler.after(timeout)
         self.scheduler.wait(None, _ROUND_TRIP_SECONDS)
+        if address == PROXY_ADDRESS and self.core.proxy_node():
+            self._owners.append(weakref.ref(connection))
+            return Socket(self, _PROXY, False, is_observed, connection.socket_timeout)
         while True:
             target = address if not is_url else None if self._is_url_silent else self._choose_node()
             node = None if target is None else self._nodes.get(target, 0)
@@ -143,7 +149,8 @@ class Socket:
     ) -> None:
         self.node, self.is_url, self.user = node, is_url, hub.scheduler.group
         self._hub, self._scheduler, self._timeout = hub, hub.scheduler, timeout
-        self._talk = Conversation(hub.faults, self._on_command, self._on_reply)
+        faults = CommandFaults(lambda fault: None) if node == _PROXY else hub.faults
+        self._talk = Conversation(faults, self._on_command, self._on_reply)
         self._is_observed = is_observed
         self._unanswered: dict[Command, Sent] = {}
         self._running: dict[Stage, CommandFault] = {}
@@ -151,7 +158,7 @@ class Socket:
         self._delayed_until = 0.0
         self._has_ended = self._is_closed = False
         self._empty_polls = 0
-        self._id = hub.core.connect(node)
+        self._id = hub.core.connect_to_proxy() if node == _PROXY else hub.core.connect(node)
         hub.by_id[self._id] = self
 
     def sendall(self, data: bytes) -> None:
@@ -201,7 +208,7 @@ class Socket:
         return "192.0.2.100", self._id
 
     def getpeername(self) -> Address:
-        return f"192.0.2.{self.node}", PORT
+        return "127.0.0.1" if self.node == _PROXY else f"192.0.2.{self.node}", PORT
 
     def shutdown(self, how: int) -> None:
         self.close()
@@ -292,7 +299,9 @@ class Socket:
 
     def _on_command(self, command: Command) -> None:
         if not command.is_auxiliary:
-            sent = self._unanswered[command] = Sent(self._scheduler.now(), self.user, command)
+            proxy_node = self._hub.core.proxy_node() if self.node == _PROXY else 0
+            sent = Sent(self._scheduler.now(), self.user, command, proxy_node)
+            self._unanswered[command] = sent
             self._hub.sent.append(sent)
             self._hub.on_command(sent)
 

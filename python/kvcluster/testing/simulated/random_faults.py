@@ -18,7 +18,8 @@ from kvcluster.testing.simulated.scheduler import Scheduler, ThreadGroup
 from kvcluster.text.wording import format_list
 
 _NODE_KINDS = ("kill", "cut_power", "pause", "isolate")
-KINDS = (*_NODE_KINDS, "lose_request", "lose_reply", "hold_reply", "pause_task", "kill_task")
+_COMMAND_KINDS = ("lose_request", "lose_reply", "hold_reply")
+KINDS = (*_NODE_KINDS, *_COMMAND_KINDS, "pause_task", "kill_task")
 # Each seed draws a chance from this range. The nth use of a command name has an nth of that chance,
 # so that a poll cannot take all faults.
 _CHANCES = (0.1, 0.7)
@@ -104,6 +105,8 @@ class RandomFaults:
     def _inject(self, name: str, sent: Sent, draw: random.Random) -> None:
         cluster, sender = self._cluster, sent.sender
         excluded = {"kill_task": sender.crash is None, "isolate": len(cluster.ids) == 1}
+        # The proxy runs on the application's host, so no network lies between them.
+        excluded |= dict.fromkeys(_COMMAND_KINDS, sent.proxy_node != 0)
         if not (kinds := [kind for kind in self._kinds if not excluded.get(kind)]):
             return
         # A node fault is mostly a pause or a lost reply, so all together count as one kind.
@@ -120,7 +123,8 @@ class RandomFaults:
             self._scheduler.call_later(delay, run)
 
         if kind in _NODE_KINDS:
-            begin(lambda: self._fail_node(kind, draw, seconds), draw.uniform(0, _MAX_ONSET_SECONDS))
+            onset = draw.uniform(0, _MAX_ONSET_SECONDS)
+            begin(lambda: self._fail_node(kind, draw, seconds, sent.proxy_node), onset)
         elif kind == "kill_task":
             begin(lambda: _crash_task(sender, seconds))
         elif kind == "pause_task":
@@ -138,12 +142,13 @@ class RandomFaults:
         group.paused_until = max(group.paused_until, self._scheduler.after(seconds))
         return what
 
-    def _fail_node(self, kind: str, draw: random.Random, seconds: float) -> str | None:
+    def _fail_node(self, kind: str, draw: random.Random, seconds: float, used: int) -> str | None:
         """Fails one node at a time, so that the cluster keeps a majority."""
         cluster = self._cluster
         if self._is_node_down or not (active := cluster._active()):
             return None
-        node = (draw.random() < 2 / 3 and cluster.leader()) or draw.choice(active)
+        is_aimed = draw.random() < 2 / 3
+        node = (is_aimed and (used if used in active else cluster.leader())) or draw.choice(active)
         getattr(cluster, kind)(node)
         self._is_node_down = True
         process, cut_links = cluster._processes[node], cluster._cut_links
