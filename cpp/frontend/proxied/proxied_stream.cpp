@@ -270,8 +270,10 @@ void ProxiedStream::flush() {
 }
 
 void ProxiedStream::end(CloseReason reason) {
+  // The input that this node has not parsed may include a command that an earlier node has run.
+  if (begin_ < hello_.sent) acted_until_ = std::max(acted_until_, hello_.sent);
   framer_.end(is_outage(reason) ? FrameKind::kMoveOrEnd : FrameKind::kEnd,
-              attempt_ ? end_ : acted_until_);
+              std::max(acted_until_, attempt_ ? end_ : 0));
 }
 
 std::size_t ProxiedStream::memory_bytes() const {

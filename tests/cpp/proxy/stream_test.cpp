@@ -83,6 +83,13 @@ TEST_F(StreamTest, ReleasedStreamCanMoveAgainOnceItIsAnswered) {
   EXPECT_THAT(attach(), EndsWith("\nddd"));
 }
 
+TEST_F(StreamTest, InputThatNoNodeHasRunIsInDoubtAgainAfterTheNextNode) {
+  receive(frame_bytes({.place = answered_to(3)}));
+  receive(frame_bytes({wire::FrameKind::kMoveOrEnd, 0, answered_to(3), /*is_waiting=*/true}));
+  EXPECT_EQ(hello_in(attach()).sent, 3U);
+  EXPECT_EQ(hello_in(attach()).sent, 9U);
+}
+
 TEST_F(StreamTest, InputIsFatalOnlyIfTwoNodesWereRunningIt) {
   stream.on_node_lost();
   attach();

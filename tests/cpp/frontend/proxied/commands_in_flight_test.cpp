@@ -22,6 +22,16 @@ class InFlight : public ProxiedTest {
     kv::encode_redelivery(state.keyspace().pending_pops(), options.id, request);
     apply(request);
   }
+  void stop_node() {
+    view.node_status.phase = node::Phase::kStopping;
+    for (int i = 0; i < 100 && user.socket->is_open; ++i) {
+      (void)clients.stop_reading();
+      advance(milliseconds(20));
+    }
+    EXPECT_EQ(replies(user), "");
+    expect_end(user, FrameKind::kMoveOrEnd);
+    view.node_status.phase = node::Phase::kServing;
+  }
   [[nodiscard]] bool has_pending_pops() const {
     return !state.keyspace().pending_pops().counts().empty();
   }
@@ -212,6 +222,16 @@ TEST_F(InFlight, ReadBeforeAnAppliedWriteFailsIfItsKeyHasChangedOrExpiredSince) 
   EXPECT_THAT(move(user), MatchesRegex(lost_read + lost_read + "1"));
 }
 
+TEST_F(InFlight, ReadBeforeAnAppliedWriteFailsIfItsKeyHasBeenPurgedSince) {
+  call("SET expiring 1 PX 100");
+  lose(user, "GET expiring; INCR k");
+  view.time += milliseconds(200);
+  Bytes purge;
+  kv::StateMachine::encode_purge_entry(view.wall(), purge);
+  state.apply({state.applied().next(), Term(1)}, purge);
+  EXPECT_THAT(move(user), MatchesRegex(lost_read + "1"));
+}
+
 TEST_F(InFlight, ExecCommitsOnlyIfTheWatchedKeysAreUnchanged) {
   call(user, "WATCH k");
   move(user);
@@ -366,6 +386,24 @@ TEST_F(InFlight, NodeSaysMoveInsteadOfReportingAnUnknownOutcome) {
   EXPECT_EQ(replies(user), "");
   expect_end(user, FrameKind::kMoveOrEnd);
   EXPECT_EQ(move(user), "1");
+}
+
+TEST_F(InFlight, InputThatAStoppingNodeHasNotRunIsNotInDoubt) {
+  call(user, "BLPOP q 0; CONFIG SET maxclients 50");
+  stop_node();
+  call("RPUSH q a");
+  forget_replies();
+  EXPECT_EQ(move(user), "[q a] OK");
+}
+
+TEST_F(InFlight, StoppingNodeDoesNotVouchForWhatAnEarlierNodeRan) {
+  lose(user, "BLPOP q 1; CONFIG SET maxclients 50");
+  advance(seconds(2));
+  send(user, "PING");  // The proxy no longer knows how long BLPOP has waited.
+  EXPECT_EQ(move(user), "");
+  stop_node();
+  call("RPUSH q a");
+  EXPECT_THAT(move(user), StartsWith("[q a] -UNCERTAIN"));
 }
 
 TEST_F(InFlight, StreamOfAnOldEpochDoesNotResume) {
