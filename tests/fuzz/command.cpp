@@ -12,6 +12,7 @@
 #include "kv/commands/command_table.hpp"
 #include "kv/commands/encode_request.hpp"
 #include "kv/machine/dry_run.hpp"
+#include "kv/machine/saved_replies.hpp"
 #include "kv/machine/state_machine.hpp"
 #include "kv/table/map_table.hpp"
 #include "script/lua_engine.hpp"
@@ -25,6 +26,7 @@ constexpr WallMillis kStartMs = 1'700'000'000'000;
 // Returns false for a SETRANGE with a large offset. The fuzzer would otherwise grow values to 512
 // MiB.
 bool is_cheap_to_run(BytesView encoded) {
+  take_acl_check(encoded);
   const auto cheap = [](const Request& request) {
     return request.operation != find_data_command("setrange")->operation ||
            request.numbers[0] <= 65'536;
@@ -61,6 +63,7 @@ class ReplicaPair {
       return;
     }
     apply(prepare_entry(first_, now_, encoded, {}, &first_scripts_));
+    check_tag(encoded);
   }
 
   void advance_time(WallMillis ms) {
@@ -94,6 +97,19 @@ class ReplicaPair {
  private:
   static StateMachine::LogPosition next_position(const StateMachine& machine) {
     return {.index = machine.applied().next(), .term = Term(1)};
+  }
+
+  void check_tag(BytesView encoded) const {
+    BytesView rest = encoded;
+    const auto tag = take_stream_tag(rest);
+    if (!tag) return;
+    Bytes again;
+    encode(*tag, again);
+    KV_CHECK(again.append(rest) == encoded, "a tag must have one encoding");
+    const auto saved = second_.saved_replies().find(tag->proxy, tag->stream, UINT64_MAX);
+    const bool is_saved = !saved.empty() && saved.back().index == second_.applied();
+    KV_CHECK(tag->is_blocking || is_saved != second_.is_fenced(second_.applied()),
+             "a write of a proxy must be either refused or saved");
   }
 
   void apply(BytesView payload) {

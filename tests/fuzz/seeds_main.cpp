@@ -7,11 +7,15 @@
 #include <vector>
 
 #include "base/random.hpp"
+#include "kv/codec/request_format.hpp"
+#include "kv/commands/encode_request.hpp"
+#include "kv/state/proxy_epochs.hpp"
 #include "storage/snapshot/snapshot_format.hpp"
 #include "wire/peer_frame.hpp"
 #include "wire/peer_hello.hpp"
 #include "wire/random_peer_message.hpp"
 #include "wire/resp_encoder.hpp"
+#include "wire/stream_protocol.hpp"
 
 namespace kvcluster {
 namespace {
@@ -73,6 +77,56 @@ void add_command_seeds(SeedWriter& seeds) {
   seeds.put("http", "", "GET /health/ready HTTP/1.1\r\nHost: localhost\r\n\r\n");
 }
 
+// One step of the targets `moves`, `proxy` and `command`: a choice, and a string.
+Bytes step(char choice, BytesView text = {}) {
+  return Bytes{choice, static_cast<char>(text.size())}.append(text);
+}
+
+void add_stream_seeds(SeedWriter& seeds) {
+  const Bytes receive = step(1);
+  const Bytes move = step(2);
+  const Bytes login = step(0, "AUTH 6ad1f08e-2c0b-44b1-9e05-0d6c15b7e7f3\n");
+  for (const char* const commands :
+       {"HELLO 3 SETNAME n\nSELECT 1\nWATCH k\nMULTI\nINCR k\n",
+        "CLIENT REPLY SKIP\nSET k v PX 9\nGET k\nKV.ONCE c 1 DEL k\nRESET\n",
+        "RPUSH q a\nBLPOP q 1\nXREAD BLOCK 1 STREAMS s $\nCLIENT KILL ID 9\nSUBSCRIBE c\n"}) {
+    const Bytes steps = step(0, commands) + move + receive + step(0, "EXEC\nINCR k\n") + move;
+    seeds.put("moves", BytesView("\0", 1), steps + receive);
+    seeds.put("moves", "\1", login + receive + steps + move + receive);
+  }
+  // The cluster's ID is zero.
+  wire::StreamHello hello{Bytes(kv::kProxyIdBytes, 'p'), Bytes(32, '0'), 2, 1, true};
+  hello.place = {0, 6, Index(1), false, false, "\1\1"};
+  hello.sent = 40;
+  Bytes forged;
+  wire::encode_command(std::vector<BytesView>{wire::kStreamCommand, encode(hello)}, forged);
+  seeds.put("frontend", BytesView("\0\7\xFF", 3), forged + "PING\n");
+  forged += "WATCH k\nKV.STREAM \"\\x01\\x02\\x00\"\nKV.STREAM\nMULTI\nINCR k\nEXEC\nBLPOP q 1\n";
+  for (const BytesView flag : {"\2", "\1"}) seeds.put("moves", flag, step(3, forged));
+
+  Bytes frames;
+  wire::encode({.output_bytes = 5, .place = {2, 4, Index(3)}, .state = "SELECT 1\n"}, frames);
+  frames += "+OK\r\n";
+  wire::encode({.kind = wire::FrameKind::kMove, .place = {2, 4, Index{}}}, frames);
+  wire::encode({.place = {8, 8, Index(4), false, true, "\1\1"}, .is_waiting = true}, frames);
+  seeds.put("proxy", "\1\3", frames);
+  seeds.put("proxy", "\2", "HTTP/1.1 503 No\r\nKvcluster-Streams: 1 ab -7 9\r\n\r\nno leader\n");
+}
+
+void add_tag_seeds(SeedWriter& seeds) {
+  const Bytes proxy(kv::kProxyIdBytes, 'p');
+  Bytes fence;
+  kv::encode_proxy_fence(proxy, 1, fence);
+  for (const std::vector<BytesView>& words : {std::vector<BytesView>{"SET", "k", "v", "PX", "9"},
+                                              {"KV.ONCE", "c", "1", "INCR", "k"},
+                                              {"EVAL", "return 1", "0"}}) {
+    Bytes request;
+    kv::encode(kv::StreamTag{proxy, 1, 2, 3, false, "u"}, request);
+    if (!kv::encode_request(words, {}, request)) continue;
+    seeds.put("command", "", step(0, request) + step(0, fence) + step(0, request));
+  }
+}
+
 void add_reply_seeds(SeedWriter& seeds) {
   using kv::Reply;
   const Reply all_types = Reply::array(
@@ -127,6 +181,8 @@ int main(int argc, char** argv) {
   kvcluster::SeedWriter seeds(argv[1]);
   kvcluster::add_peer_frame_seeds(seeds);
   kvcluster::add_command_seeds(seeds);
+  kvcluster::add_stream_seeds(seeds);
+  kvcluster::add_tag_seeds(seeds);
   kvcluster::add_reply_seeds(seeds);
   kvcluster::add_snapshot_seeds(seeds);
   kvcluster::add_random_seeds(seeds);
