@@ -104,6 +104,9 @@ Status ProxyServer::run() {
           accept();
         });
   }
+  const auto watcher = tls_.watch(io_, [this] {
+    for (NodeChecker& checker : checkers_) checker.tls().verify_again();
+  });
   tick();
   while (io_.run_one() > 0) {
     if (!flush_queue_.empty()) flush_queue_.flush();
@@ -129,11 +132,7 @@ Status ProxyServer::listen() {
 }
 
 void ProxyServer::tick() {
-  const bool is_renewed = tls_.poll_files(monotonic_now());
-  for (NodeChecker& checker : checkers_) {
-    if (is_renewed) checker.tls().verify_again();
-    checker.tick();
-  }
+  for (NodeChecker& checker : checkers_) checker.tick();
   proxy_.tick(monotonic_now());
   remove_closed_relays();
   accept();

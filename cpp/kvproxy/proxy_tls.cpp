@@ -1,7 +1,6 @@
 #include "kvproxy/proxy_tls.hpp"
 
 #include <fmt/format.h>
-#include <sys/stat.h>
 
 #include <chrono>
 #include <utility>
@@ -9,8 +8,7 @@
 namespace kvcluster::kvproxy {
 namespace {
 
-// A node uses the same intervals.
-constexpr Duration kPollInterval = std::chrono::seconds(2);
+// A node uses the same interval.
 constexpr Duration kFailureLogInterval = std::chrono::minutes(1);
 
 std::chrono::sys_seconds now_seconds() {
@@ -35,7 +33,6 @@ const net::ServerTls* ProxyTls::Contexts::server(const std::string& client_check
 
 Status ProxyTls::open() {
   if (files_.certificate.empty()) return {};
-  loaded_version_ = polled_version_ = files_version();
   auto loaded = load();
   if (!loaded) return std::unexpected(std::move(loaded).error());
   contexts_ = std::move(*loaded);
@@ -58,25 +55,19 @@ Result<ProxyTls::Contexts> ProxyTls::load() const {
   return contexts;
 }
 
-std::string ProxyTls::files_version() const {
-  std::string version;
-  for (const std::string* path : {&files_.certificate, &files_.key, &files_.ca}) {
-    struct stat info{};
-    if (::stat(path->c_str(), &info) != 0) info = {};
-    version += fmt::format("{} {} {}.{};", info.st_ino, info.st_size, info.st_ctim.tv_sec,
-                           info.st_ctim.tv_nsec);
-  }
-  return version;
+std::unique_ptr<net::FileWatcher> ProxyTls::watch(asio::io_context& io,
+                                                  std::function<void()> on_renewed) {
+  if (files_.certificate.empty()) return nullptr;
+  return std::make_unique<net::FileWatcher>(
+      io, std::vector{files_.certificate, files_.key, files_.ca},
+      [this, notify = std::move(on_renewed)]() -> net::FileWatcher::Install {
+        return [this, notify, loaded = load()] {
+          if (install(loaded)) notify();
+        };
+      });
 }
 
-// Waiting until two polls agree avoids reading files that are half replaced.
-bool ProxyTls::poll_files(Instant now) {
-  if (files_.certificate.empty() || now < next_poll_) return false;
-  next_poll_ = now + kPollInterval;
-  const std::string before = std::exchange(polled_version_, files_version());
-  if (polled_version_ != before || polled_version_ == loaded_version_) return false;
-  loaded_version_ = polled_version_;
-  auto loaded = load();
+bool ProxyTls::install(Result<Contexts> loaded) {
   if (loaded && loaded->servers.front()->not_after() <= now_seconds() && contexts_.is_valid_now())
     loaded =
         fail(ErrorCode::kInvalidArgument, files_.certificate + ": the certificate has expired");

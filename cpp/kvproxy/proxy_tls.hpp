@@ -6,6 +6,7 @@
 // Thread-safety: none.
 #pragma once
 
+#include <functional>
 #include <memory>
 #include <set>
 #include <string>
@@ -16,6 +17,7 @@
 #include "base/result.hpp"
 #include "base/time.hpp"
 #include "net/certificate_tls.hpp"
+#include "net/file_watcher.hpp"
 
 namespace kvcluster::kvproxy {
 
@@ -28,8 +30,9 @@ class ProxyTls {
 
   // Errors: kInvalidArgument, naming the invalid file.
   [[nodiscard]] Status open();
-  // Must be called regularly. Returns true if it has loaded new files.
-  [[nodiscard]] bool poll_files(Instant now);
+  // Reloads the files while the result exists. It is null without a certificate.
+  [[nodiscard]] std::unique_ptr<net::FileWatcher> watch(asio::io_context& io,
+                                                        std::function<void()> on_renewed);
 
   // Returns why the proxy cannot end TLS for a node with this check, or "" if it can.
   [[nodiscard]] std::string obstacle(const std::string& client_check) const;
@@ -56,14 +59,11 @@ class ProxyTls {
   };
 
   [[nodiscard]] Result<Contexts> load() const;
-  [[nodiscard]] std::string files_version() const;
+  [[nodiscard]] bool install(Result<Contexts> loaded);
 
   const net::CertificateFiles files_;
   const Log log_;
   Contexts contexts_;
-  std::string loaded_version_;
-  std::string polled_version_;
-  Instant next_poll_{};
   Instant next_failure_log_{};
   std::set<std::string> logged_reasons_;
 };

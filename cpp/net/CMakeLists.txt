@@ -1,7 +1,7 @@
 kv_layer(net
   SOURCES certificate_tls.cpp client_connection.cpp frame_queue.cpp listener.cpp peer_link.cpp
           inbound_link.cpp peer_tls.cpp read_buffer.cpp stream.cpp tcp.cpp tls_handshakes.cpp
-          ip_address.cpp tls_channel.cpp flush_queue.cpp listening_socket.cpp http_server.cpp
+          ip_address.cpp tls_channel.cpp file_watcher.cpp flush_queue.cpp listening_socket.cpp http_server.cpp
   DEPENDS base raft kv replica wire kvcluster::dep_asio
   PRIVATE_DEPENDS fmt::fmt OpenSSL::SSL)
 

@@ -10,7 +10,6 @@ kv_layer(server
     export/dump_file.cpp
     export/export_thread.cpp
     export/redis_watcher.cpp
-    file_watcher.cpp
     http_endpoints.cpp
     logging/unreachable_log.cpp
     logging/crash_reporter.cpp

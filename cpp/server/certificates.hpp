@@ -16,9 +16,9 @@
 
 #include "base/result.hpp"
 #include "net/certificate_tls.hpp"
+#include "net/file_watcher.hpp"
 #include "net/tls_handshakes.hpp"
 #include "node/event_log.hpp"
-#include "server/file_watcher.hpp"
 #include "settings/node_options.hpp"
 
 namespace kvcluster::server {
@@ -66,7 +66,7 @@ class Certificates {
   std::shared_ptr<bool> alive_ = std::make_shared<bool>(true);  // for handlers that outlive this
   std::chrono::steady_clock::time_point next_failure_log_{};
   std::uint64_t suppressed_failures_ = 0;
-  FileWatcher watcher_;
+  net::FileWatcher watcher_;
 };
 
 }  // namespace kvcluster::server

@@ -123,9 +123,9 @@ class Driver final : public frontend::LocalNode, node::Machine, node::Observer {
   Instant next_http_poll_{};
   bool polling_http_ = false;
   std::shared_ptr<const net::PeerTls> peer_tls_;
-  std::unique_ptr<Certificates> certificates_;     // null if client TLS is disabled
-  std::unique_ptr<FileWatcher> password_watcher_;  // null without a password file
-  std::unique_ptr<FileWatcher> redis_watcher_;     // null without files of Redis
+  std::unique_ptr<Certificates> certificates_;          // null if client TLS is disabled
+  std::unique_ptr<net::FileWatcher> password_watcher_;  // null without a password file
+  std::unique_ptr<net::FileWatcher> redis_watcher_;     // null without files of Redis
   std::string changed_redis_file_;
 
   frontend::Clients clients_;

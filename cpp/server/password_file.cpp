@@ -26,11 +26,12 @@ void install_password(const Result<std::string>& password, frontend::NodeView& v
 
 }  // namespace
 
-std::unique_ptr<FileWatcher> watch_password_file(asio::io_context& io, frontend::NodeView& view,
-                                                 node::EventLog& log) {
+std::unique_ptr<net::FileWatcher> watch_password_file(asio::io_context& io,
+                                                      frontend::NodeView& view,
+                                                      node::EventLog& log) {
   const std::string path = view.options().password_file;
   if (path.empty()) return nullptr;
-  auto watcher = std::make_unique<FileWatcher>(io, std::vector{path}, [path, &view, &log] {
+  auto watcher = std::make_unique<net::FileWatcher>(io, std::vector{path}, [path, &view, &log] {
     return [password = settings::read_secret_file("requirepass-file", path), &view, &log] {
       install_password(password, view, log);
     };

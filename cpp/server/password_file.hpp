@@ -5,14 +5,14 @@
 #include <memory>
 
 #include "frontend/node_view.hpp"
+#include "net/file_watcher.hpp"
 #include "node/event_log.hpp"
-#include "server/file_watcher.hpp"
 
 namespace kvcluster::server {
 
 // Returns nullptr if the node has no password file. All arguments must outlive the result.
-[[nodiscard]] std::unique_ptr<FileWatcher> watch_password_file(asio::io_context& io,
-                                                               frontend::NodeView& view,
-                                                               node::EventLog& log);
+[[nodiscard]] std::unique_ptr<net::FileWatcher> watch_password_file(asio::io_context& io,
+                                                                    frontend::NodeView& view,
+                                                                    node::EventLog& log);
 
 }  // namespace kvcluster::server

@@ -49,7 +49,7 @@ std::string find_later_writes(const DumpFile& dump) {
   return dump.is_newer_than_load() ? dump.path.string() : "";
 }
 
-std::unique_ptr<FileWatcher> watch_redis_files(
+std::unique_ptr<net::FileWatcher> watch_redis_files(
     asio::io_context& io, const DumpFile& dump,
     std::function<void(const std::string& path, bool is_stale)> on_change) {
   const std::map<std::string, std::uintmax_t> loaded = loaded_sizes(dump);
@@ -71,7 +71,7 @@ std::unique_ptr<FileWatcher> watch_redis_files(
         current != first && dump.is_foreign() && current == dump.size_and_checksum();
     return is_replaced ? dump.path.string() : "";
   };
-  auto watcher = std::make_unique<FileWatcher>(
+  auto watcher = std::make_unique<net::FileWatcher>(
       io, std::move(paths),
       [dump, find_change, on_change = std::move(on_change)] {
         const std::string proof = find_later_writes(dump);
@@ -80,7 +80,7 @@ std::unique_ptr<FileWatcher> watch_redis_files(
               if (!path.empty()) on_change(path, is_stale);
             };
       },
-      FileWatcher::Moment::kAtOnce);
+      net::FileWatcher::Moment::kAtOnce);
   watcher->reload();
   return watcher;
 }

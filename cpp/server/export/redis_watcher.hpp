@@ -9,8 +9,8 @@
 #include <optional>
 #include <string>
 
+#include "net/file_watcher.hpp"
 #include "server/export/dump_file.hpp"
-#include "server/file_watcher.hpp"
 
 namespace kvcluster::server {
 
@@ -27,7 +27,7 @@ void forget_load_time(const std::filesystem::path& data_directory);
 // That is a replaced dump or manifest, or a loaded file whose size differs from the list `loaded`
 // in the data directory. `is_stale` is true for a result of find_later_writes().
 // Returns null if there is no file to watch.
-[[nodiscard]] std::unique_ptr<FileWatcher> watch_redis_files(
+[[nodiscard]] std::unique_ptr<net::FileWatcher> watch_redis_files(
     asio::io_context& io, const DumpFile& dump,
     std::function<void(const std::string& path, bool is_stale)> on_change);
 

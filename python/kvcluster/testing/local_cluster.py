@@ -212,12 +212,18 @@ class LocalCluster(LocalNodes):
         if self._guard is None:
             raise ValueError("the cluster is not running: call proxy() between start() and close()")
         program = self._program.with_name("kv_proxy")  # An older release has none.
+        tls_flags = {}
+        if self._tls_files is not None:
+            own = self.authority.issue(f"proxy-{len(self._native_proxies) + 1}")
+            files = {"cert": own.file, "key": own.key, "ca": self.authority.file}
+            tls_flags = {f"tls-{name}-file": str(file) for name, file in files.items()}
         proxy = LocalProxy(
             program if program.is_file() else find_binary("kv_proxy"),
             [self._specs[node] for node in self.ids],
             self.directory / f"proxy-{len(self._native_proxies) + 1}.log",
             self._url_of,
             self.client_options,
+            tls_flags,
         )
         self._native_proxies.append(proxy)
         self._guard.watch(proxy.pid)

@@ -30,6 +30,7 @@ class LocalProxy(ClusterProxy):
         log: Path,
         url_of: Callable[[Address], str],
         client_options: Mapping[str, Any],
+        tls_flags: Mapping[str, str],
     ) -> None:
         self._ids = {f"{node.host}:{node.port}": node.id for node in nodes}
         http_ports = [str(node.flags["http-port"]) for node in nodes]
@@ -44,6 +45,7 @@ class LocalProxy(ClusterProxy):
             "http-port": ",".join(http_ports),
             "listen": self._port.number,
             "status": self._status_port.number,
+            **tls_flags,
         }
         with log.open("ab") as output:
             self._process = subprocess.Popen(

@@ -11,16 +11,21 @@ from tests.py.support.clusters import CALL_SECONDS, PatientCluster, StartCluster
 
 @pytest.mark.parametrize("tls", [False, True])
 @pytest.mark.usefixtures("no_system_cas")
-def test_url_and_client_log_in(start_cluster: StartCluster, tmp_path: Path, tls: bool) -> None:
+def test_login_outlasts_a_restart(start_cluster: StartCluster, tmp_path: Path, tls: bool) -> None:
     (tmp_path / "password").write_text("p@ss\n")
     options = {"requirepass-file": str(tmp_path / "password")}
-    proxy = start_cluster(nodes=1, tls=tls, options=options).proxy()
+    cluster = start_cluster(nodes=1, tls=tls, options=options)
+    proxy = cluster.proxy()
     with (
-        proxy.client(socket_timeout=CALL_SECONDS, decode_responses=True) as client,
+        proxy.client(socket_timeout=CALL_SECONDS, decode_responses=True, retry=None) as client,
         redis.from_url(proxy.url, socket_timeout=CALL_SECONDS) as other,
     ):
         other.set("k", "v")
         assert client.get("k") == "v"
+        client.client_setname("kept")
+        cluster.kill(1)
+        cluster.restart(1)
+        assert (client.client_getname(), client.get("k")) == ("kept", "v")
 
 
 def test_added_node_gets_another_proxy(start_cluster: StartCluster) -> None:

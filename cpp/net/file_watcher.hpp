@@ -13,7 +13,7 @@
 #include <string>
 #include <vector>
 
-namespace kvcluster::server {
+namespace kvcluster::net {
 
 class FileWatcher {
  public:
@@ -53,4 +53,4 @@ class FileWatcher {
   asio::thread_pool worker_{1};  // declared last, so that it is joined first
 };
 
-}  // namespace kvcluster::server
+}  // namespace kvcluster::net

@@ -1,4 +1,4 @@
-#include "server/file_watcher.hpp"
+#include "net/file_watcher.hpp"
 
 #include <fmt/format.h>
 #include <sys/stat.h>
@@ -7,7 +7,7 @@
 #include <chrono>
 #include <utility>
 
-namespace kvcluster::server {
+namespace kvcluster::net {
 namespace {
 
 constexpr auto kFilePollInterval = std::chrono::seconds(2);
@@ -53,4 +53,4 @@ void FileWatcher::poll(bool force) {
   });
 }
 
-}  // namespace kvcluster::server
+}  // namespace kvcluster::net
