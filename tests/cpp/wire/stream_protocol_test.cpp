@@ -52,7 +52,7 @@ TEST(StreamProtocol, HelloWithImpossibleNumbersIsRefused) {
 }
 
 TEST(StreamProtocol, FrameHasAFixedEncoding) {
-  const Bytes encoded = "\x80\4\x0D\5\2\6\1w\x09\2st";
+  const Bytes encoded = "\x80\4\x0D\5\2\6\1w\x09\002st";
   EXPECT_EQ(header_of(kSampleStreamFrame), encoded);
   EXPECT_EQ(header_of({.kind = FrameKind::kEnd, .place = {.since = {}, .ends_at_move = true}}),
             "\x84\0\2\0\0\0\0\0"s);
