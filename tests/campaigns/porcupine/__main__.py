@@ -1,4 +1,4 @@
-"""Checks the history of a chaos run on three nodes with Porcupine."""
+"""Checks the histories of chaos runs on three nodes with Porcupine."""
 
 from __future__ import annotations
 
@@ -7,6 +7,7 @@ import random
 import shutil
 import sys
 import time
+from collections.abc import Sequence
 from functools import partial
 
 from kvcluster import LocalCluster
@@ -17,6 +18,7 @@ from kvcluster.testing.chaos.faults import Injector
 from kvcluster.testing.chaos.run import NODE_OPTIONS
 from kvcluster.testing.chaos.verdict import Check
 from tests.campaigns.porcupine.checker import build_checker, check_history, read_all_keys, report
+from tests.campaigns.porcupine.retries import Proxy, RetryingClient, check_closes
 from tests.campaigns.porcupine.workload import FORMS, Client, History
 from tests.harness import BUILD
 from tests.harness.processes import in_background
@@ -30,6 +32,7 @@ _MIN_CALLS_PER_MINUTE = 500  # For each node and form.
 _MIN_FAULTS_PER_MINUTE = 15
 _MIN_ELECTIONS_PER_MINUTE = 2
 _MIN_UNKNOWN_PER_MINUTE = 5
+_MIN_MOVES_PER_MINUTE = 5  # Of connections.
 
 
 def _parse_arguments() -> argparse.Namespace:
@@ -37,18 +40,27 @@ def _parse_arguments() -> argparse.Namespace:
     parser.add_argument("--minutes", type=float, default=2.0, help="duration [default: 2]")
     parser.add_argument("--seed", type=int, default=random.randrange(2**31), help="random seed")
     parser.add_argument("--readonly", action="store_true", help="use stale reads, which must fail")
-    return parser.parse_args()
+    parser.add_argument(
+        "--only",
+        choices=("direct", "proxies", "direct-retries"),
+        help="one run, of which direct-retries must fail [default: direct, then proxies]",
+    )
+    arguments = parser.parse_args()
+    if arguments.readonly and arguments.only not in (None, "direct"):
+        parser.error("--readonly applies only to the run direct")
+    return arguments
 
 
-def _run(cluster: LocalCluster, history: History, arguments: argparse.Namespace) -> Injector:
-    """Runs clients on every node while it injects faults."""
+def _run(
+    cluster: LocalCluster,
+    history: History,
+    clients: Sequence[Client],
+    arguments: argparse.Namespace,
+) -> Injector:
+    """Runs the clients while it injects faults."""
     seconds, injector = 60 * arguments.minutes, Injector(cluster)
     kinds = [kind for kind in Kind if kind is not Kind.MEMBERS]  # Each client stays on its node.
     plan = generate_plan(arguments.seed, seconds, len(cluster.ids), kinds=kinds)
-    clients = [
-        Client(number, node, cluster.port(node), history, arguments.readonly)
-        for number, node in enumerate(cluster.ids * _CLIENTS_PER_NODE)
-    ]
     with in_background(*(partial(client.run, arguments.seed) for client in clients)):
         started_at = time.monotonic()
         for _ in poll(seconds, _STEP_SECONDS):
@@ -61,32 +73,57 @@ def _run(cluster: LocalCluster, history: History, arguments: argparse.Namespace)
     return injector
 
 
-def main() -> int:
-    arguments = _parse_arguments()
-    shutil.rmtree(_OUTPUT, ignore_errors=True)
-    build_checker(_OUTPUT)
-    print(f"seed {arguments.seed}, output in {_OUTPUT}", flush=True)
-    history = History()
-    with LocalCluster(seed=arguments.seed, options=NODE_OPTIONS, keep_logs=_OUTPUT) as cluster:
-        injector = _run(cluster, history, arguments)
-        elections = len(leaders_by_term(cluster.timeline())) - 1
+def _check(name: str, arguments: argparse.Namespace) -> list[Check]:
+    """Makes the run of that name, and checks its history."""
 
     def enough(what: str, count: int, per_minute: int) -> Check:
         needed = max(round(per_minute * arguments.minutes), 1)
         return Check(f"enough {what}", count >= needed, f"{count:,}, at least {needed:,} needed")
 
+    output, history = _OUTPUT / name, History()
+    build_checker(output)
+    print(f"{name}: seed {arguments.seed}, output in {output}", flush=True)
+    with LocalCluster(seed=arguments.seed, options=NODE_OPTIONS, keep_logs=output) as cluster:
+        # With proxies, a client's `node` only stands for its proxy.
+        proxies = {node: Proxy(cluster) for node in cluster.ids if name == "proxies"}
+        ports = {n: proxies[n].port if proxies else cluster.port(n) for n in cluster.ids}
+        places = list(enumerate(cluster.ids * _CLIENTS_PER_NODE))
+        if name == "direct":
+            clients = [Client(i, n, ports[n], history, arguments.readonly) for i, n in places]
+            injector = _run(cluster, history, clients, arguments)
+            unknown = len(history.calls) - history.completed().total()
+            checks = [enough("unknown outcomes", unknown, _MIN_UNKNOWN_PER_MINUTE)]
+        else:
+            retrying = [RetryingClient(i, n, ports[n], history, proxies.get(n)) for i, n in places]
+            injector = _run(cluster, history, retrying, arguments)
+            print(f"{sum(each.move_errors for each in retrying)} errors because of a move")
+            checks = check_closes(cluster, retrying)
+        if proxies:
+            moves = sum(each.counter("resumed_connections") for each in proxies.values())
+            checks.append(enough("moves of connections", moves, _MIN_MOVES_PER_MINUTE))
+        elections = len(leaders_by_term(cluster.timeline())) - 1
+
     completed, anomalies = history.completed(), injector.anomalies + history.errors
     fewest = min(completed[node, form] for node in cluster.ids for form in FORMS)
-    checks = [
-        *check_history(history, _OUTPUT),
-        enough("calls of each form on each node", fewest, _MIN_CALLS_PER_MINUTE),
-        enough("unknown outcomes", len(history.calls) - completed.total(), _MIN_UNKNOWN_PER_MINUTE),
+    place = "proxy" if proxies else "node"
+    print(f"{len(history.calls):,} calls")
+    return [
+        *check_history(history, output),
+        *checks,
+        enough(f"calls of each form on each {place}", fewest, _MIN_CALLS_PER_MINUTE),
         enough("faults", len(injector.injected), _MIN_FAULTS_PER_MINUTE),
         enough("elections", elections, _MIN_ELECTIONS_PER_MINUTE),
         Check("no unexpected exits or replies", not anomalies, "; ".join(anomalies[:5]) or "none"),
     ]
-    print(f"{len(history.calls):,} calls")
-    return report(checks)
+
+
+def main() -> int:
+    arguments = _parse_arguments()
+    shutil.rmtree(_OUTPUT, ignore_errors=True)
+    only = "direct" if arguments.readonly else arguments.only
+    return max(
+        report(_check(name, arguments)) for name in ([only] if only else ["direct", "proxies"])
+    )
 
 
 if __name__ == "__main__":

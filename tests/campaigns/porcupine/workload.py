@@ -1,4 +1,4 @@
-"""Clients that record their calls in the format of main.go. They never resend a request."""
+"""Clients that record their calls in the format of main.go. These never resend a request."""
 
 from __future__ import annotations
 
@@ -18,7 +18,6 @@ from tests.harness.resp import Connection
 FORMS = ("register", "pop", "transaction", "script")
 # The search is exponential in the unknown outcomes of a group, so a group has few calls.
 _CALLS_PER_GROUP = 200
-_MAX_PAUSE_SECONDS = 0.01
 _PAUSE_AFTER_FAILURE_SECONDS = 0.05
 _TIMEOUT_SECONDS = 2.0
 # docs/reference/protocol.md promises that these errors mean "not applied". The call is left out of
@@ -109,6 +108,8 @@ class History:
 class Client:
     """Sends one call at a time to one node."""
 
+    _MAX_PAUSE_SECONDS = 0.01
+
     def __init__(self, number: int, node: int, port: int, history: History, readonly: bool) -> None:
         self._number, self._node, self._port = number, node, port
         self._history, self._readonly = history, readonly
@@ -121,7 +122,9 @@ class Client:
         while not stop.wait(pause):
             succeeded = self.perform(self._random_call(rng))
             pause = (
-                rng.uniform(0, _MAX_PAUSE_SECONDS) if succeeded else _PAUSE_AFTER_FAILURE_SECONDS
+                rng.uniform(0, self._MAX_PAUSE_SECONDS)
+                if succeeded
+                else _PAUSE_AFTER_FAILURE_SECONDS
             )
         self.close()
 
@@ -133,13 +136,13 @@ class Client:
     def perform(self, call: Call) -> bool:
         """Sends and records the call. Returns whether it has a result."""
         try:
-            connection = self._connection or self._connect()
+            self._connection = self._connection or self._connect()
         except OSError:
             self.close()
             return False
         call.client, call.node, call.start = self._number, self._node, time.monotonic_ns()
         try:
-            reply = connection.pipeline(call.commands())[-1]
+            reply = self._send(call)
         except OSError:
             self.close()
         else:
@@ -147,15 +150,22 @@ class Client:
             if not isinstance(reply, hiredis.ReplyError):
                 replies = [reply] if call.form in ("register", "pop") else reply
                 call.results = list(map(_text, replies))
-            elif (code := str(reply).split()[0]) in NOT_APPLIED:
+            elif self._is_not_applied(str(reply)):
                 return False
-            elif code != "UNCERTAIN":
+            elif not str(reply).startswith("UNCERTAIN "):
                 self._history.errors.append(f"node {self._node}: {reply}")
         if call.results is not None or call.writes:
             self._history.calls.append(call)
         if call.results and call.form == "register":
             self._last_value = call.steps[0].value or call.results[0]
         return call.results is not None
+
+    def _send(self, call: Call) -> Any:
+        """Returns the reply to the call's last command."""
+        return (self._connection or self._connect()).pipeline(call.commands())[-1]
+
+    def _is_not_applied(self, error: str) -> bool:
+        return error.split()[0] in NOT_APPLIED
 
     def _random_call(self, rng: random.Random) -> Call:
         number = next(self._history.numbers)
