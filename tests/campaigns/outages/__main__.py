@@ -27,9 +27,15 @@ def main(
     only: Annotated[
         str, typer.Option(metavar="REGEX", help=f"Trials to run, of {', '.join(_TRIALS)}.")
     ] = "",
+    client: Annotated[
+        str, typer.Option(metavar="REGEX", help="Clients to run, such as 'redis-py 8$' or BullMQ.")
+    ] = "",
     rate: Annotated[
-        float, typer.Option(callback=in_range(1), help="Most writes or jobs per second per client.")
-    ] = 5,
+        float,
+        typer.Option(
+            callback=in_range(0), help="Most numbers per second per client, or 0 for no limit."
+        ),
+    ] = 0,
     parallel: Annotated[
         int, typer.Option(callback=in_range(1), help="Number of concurrent trials.")
     ] = 1,
@@ -40,11 +46,11 @@ def main(
         ),
     ] = None,
 ) -> None:
-    """Measure how long each library is out after a fault.
+    """Measure how long each library is out after a fault, and count what goes wrong.
 
-    The exit code is 1 if a client of the proxy is out for over 10 s or loses a write, if a
-    rolling restart repeats a write or causes more than one error for a connection, or if a directly
-    connected subscriber exits or is out for over 60 s.
+    The exit code is 1 if a client of the proxy is out for over 10 s or loses a write, if the
+    failure of one node repeats a write, loses a pop or closes a connection that should have moved,
+    or if a directly connected subscriber exits or is out for over 60 s.
     """
     folder = output or Path("build", time.strftime("outages-%Y%m%d-%H%M%S"))
     if not (names := [name for name in _TRIALS if re.search(only, name)]):
@@ -52,9 +58,16 @@ def main(
     everyone = clients.install()
     subscribers = clients.subscribers(everyone)
 
+    def chosen(name: str) -> clients.Commands:
+        candidates = subscribers if name.startswith("direct/") else everyone
+        return {each: roles for each, roles in candidates.items() if re.search(client, each)}
+
+    if not (names := list(filter(chosen, names))):
+        raise typer.BadParameter(f"no client of these trials matches {client}")
+
     def run(name: str) -> Any:
-        commands = json.dumps(subscribers if name.startswith("direct/") else everyone)
-        argv = *UNSHARE, *python(), "-m", trial.__name__, *name.split("/"), commands, rate
+        arguments = *name.split("/"), json.dumps(chosen(name)), 1 / rate if rate else 0
+        argv = *UNSHARE, *python(), "-m", trial.__name__, *arguments
         with process_in(folder / name, *argv) as process:
             if process.child.wait() != 0:
                 raise HarnessError(f"{name} failed. See {process.log}")

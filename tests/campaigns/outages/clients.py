@@ -4,9 +4,12 @@ from __future__ import annotations
 
 import itertools
 import json
+import os
+import re
 import select
 import threading
 import time
+from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from contextlib import ExitStack, suppress
 from dataclasses import dataclass, field
@@ -14,13 +17,22 @@ from pathlib import Path
 
 from tests.harness import BUILD
 from tests.harness.clients import PROGRAMS
+from tests.harness.commands import run
 from tests.harness.jobs import ledger
 from tests.harness.jobs.libraries import Sidekiq, ruby_options
 from tests.harness.jobs.stores import PASSWORD, SENTINEL_PORT
 from tests.harness.packages import command_for, install_python
 from tests.harness.processes import Process
 
-JOB_LIBRARIES = ("BullMQ", "Celery", "Sidekiq")
+# A producer slows down while its worker is this many jobs behind. A long backlog would count as
+# part of the outage.
+_BACKLOG_MAX = 20
+_BACKLOG_PAUSE_SECONDS = 0.2
+# The errors in docs/reference/proxy.md#commands-in-flight. Some libraries remove the code `ERR`.
+_MOVE_ERROR = re.compile(
+    "the command was not applied|reply to this read was lost|APPLIED|UNCERTAIN"
+)
+_ERROR_PAUSE_SECONDS = 0.2
 _POLL_SECONDS = 0.05
 _RUBY_TIMEOUTS = {"connect_timeout": 2, "tcp_keepalive": 15}
 
@@ -42,7 +54,7 @@ def install() -> Commands:
         "phpredis": command_for(PROGRAMS / "phpredis.php"),
         "redis-rb": command_for(PROGRAMS / "redis_rb.rb"),
     }
-    commands = {name: {"write": [*argv, "write", name]} for name, argv in libraries.items()}
+    commands = {name: {"write": [*argv, "write"]} for name, argv in libraries.items()}
     for name, source in ("BullMQ", "bullmq.mjs"), ("Celery", "celery_jobs.py"):
         commands[name] = {
             role: [*command_for(PROGRAMS / source), role] for role in ("write", "work")
@@ -83,16 +95,31 @@ class History:
     def back_at(self, since: float) -> float | None:
         """Returns when something sent after `since` first succeeded without a later error."""
         last_error = max(self.errors, default=since)
-        times = [
+        times = (
             done
-            for number, done in self.done.copy().items()
-            if self.sent[number] >= since and done >= last_error
-        ]
-        return min(times, default=None)
+            for number, done in self.done.copy().items()  # In the order of time.
+            if done >= last_error and self.sent[number] >= since
+        )
+        return next(times, None)
 
     def longest_pause(self, since: float) -> float:
         times = sorted(done for done in self.done.copy().values() if done >= since)
         return max(later - earlier for earlier, later in itertools.pairwise([since, *times]))
+
+
+@dataclass
+class Queue:
+    """The numbers that a writer has pushed to its queue, and those that it has received back."""
+
+    pushed: set[int] = field(default_factory=set)
+    popped: list[int] = field(default_factory=list)
+
+    def lost_pops(self, remaining: Iterable[int], lost_writes: Iterable[int]) -> int:
+        """Counts the elements that vanished, unless the write right after their push did too."""
+        return len(self.pushed.difference(self.popped, remaining, lost_writes))
+
+    def repeated(self, remaining: Iterable[int]) -> int:
+        return sum(count > 1 for count in Counter([*self.popped, *remaining]).values())
 
 
 class Client:
@@ -113,6 +140,11 @@ class Client:
         self.folder = folder
         self.history = History(published if "subscribe" in commands else {})
         self.acknowledged: set[int] = set()
+        self.list_key, self.queue_key = (
+            f"{folder.name}:{each}".replace(" ", "-") for each in ("list", "queue")
+        )
+        self.queue = Queue()
+        self.move_errors = 0
         self.processes = {
             role: stack.enter_context(
                 Process(
@@ -130,33 +162,63 @@ class Client:
         output = folder / (ledger.FILE if "work" in commands else "subscribe.log")
         self._output = None if self.is_writer else stack.enter_context(output.open("a+"))
         self._unfinished_line = ""
+        self._newest_output = 0
 
     @property
     def has_exited(self) -> bool:
         return any(process.exit_code is not None for process in self.processes.values())
 
-    def write(self, per_second: float, stop: threading.Event) -> None:
-        """Sends one number at a time. Only the library can repeat a write."""
+    def write(self, pause: float, stop: threading.Event) -> None:
+        """Sends one command at a time. Only the library can repeat it."""
+        send = self._push_and_pop if self.is_writer else self._enqueue
+        with suppress(EOFError):
+            for number in itertools.count(1):
+                if stop.wait(pause):
+                    return
+                send(number, stop)
+
+    def _push_and_pop(self, number: int, stop: threading.Event) -> None:
+        is_pushed = self._call(f"{self.queue_key} {number}", stop) is not None
+        self.history.sent[number] = time.monotonic()
+        if self._call(f"{self.list_key} {number}", stop) is not None:
+            self.acknowledged.add(number)
+            self.history.done[number] = time.monotonic()
+        if element := self._call(self.queue_key, stop):
+            self.queue.popped.append(int(element))
+        if is_pushed:  # Only now, because a pop that is still waiting at the end is not lost.
+            self.queue.pushed.add(number)
+
+    def _enqueue(self, number: int, stop: threading.Event) -> None:
+        self.history.sent[number] = time.monotonic()
+        if self._call(str(number), stop) is not None:
+            self.acknowledged.add(number)
+        if number - _BACKLOG_MAX > self._newest_output:
+            stop.wait(_BACKLOG_PAUSE_SECONDS)
+
+    def _call(self, line: str, stop: threading.Event) -> bytes | None:
+        """Returns what follows `ok` in the program's answer, or None after an error.
+
+        Raises:
+            EOFError: The program has exited, or the trial has ended without its answer.
+        """
         child = self.processes["write"].child
         assert child.stdin is not None
         assert child.stdout is not None
-        for number in itertools.count(1):
-            if stop.wait(1 / per_second):
-                return
-            self.history.sent[number] = time.monotonic()
-            with suppress(BrokenPipeError):
-                child.stdin.write(b"%d\n" % number)
-            while not select.select([child.stdout], [], [], 1)[0]:
-                if stop.is_set():
-                    return
-            if not (reply := child.stdout.readline()):
-                return
-            if reply != b"ok\n":
-                self._record_error(reply.decode())
-                continue
-            self.acknowledged.add(number)
-            if self.is_writer:
-                self.history.done[number] = time.monotonic()
+        with suppress(BrokenPipeError):
+            child.stdin.write(f"{line}\n".encode())
+        reply = b""
+        while not reply.endswith(b"\n"):
+            if select.select([child.stdout], [], [], 1)[0]:
+                if not (part := child.stdout.read(4096)):
+                    raise EOFError
+                reply += part
+            elif stop.is_set():
+                raise EOFError
+        if reply.startswith(b"ok"):
+            return reply[2:].strip()
+        self._record_error(reply.decode())
+        stop.wait(_ERROR_PAUSE_SECONDS)
+        return None
 
     def read_output(self) -> None:
         """Records the jobs that have run or the messages that have arrived."""
@@ -166,12 +228,30 @@ class Client:
         for line in lines:
             if line.isdecimal():
                 self.history.done.setdefault(int(line), time.monotonic())
+                self._newest_output = max(self._newest_output, int(line))
             elif line.startswith("error"):
                 self._record_error(line)
 
     def _record_error(self, text: str) -> None:
         self.history.errors.append(time.monotonic())
+        self.move_errors += bool(_MOVE_ERROR.search(text))
         print(f"{time.monotonic():.2f} {self.folder.name}: {text.strip():.200}")
+
+
+def open_connections(clients: Mapping[str, Client]) -> set[tuple[str, str, str]]:
+    """Returns the client, the role and the addresses of each established TCP connection."""
+    owners = {
+        process.pid: (name, role)
+        for name, client in clients.items()
+        for role, process in client.processes.items()
+    }
+    connections = set()
+    for line in run("ss", "--no-header", "-tnp", "state", "established").splitlines():
+        for pid in map(int, re.findall(r"pid=(\d+)", line)):
+            with suppress(ProcessLookupError):
+                if owner := owners.get(pid) or owners.get(os.getpgid(pid)):
+                    connections.add((*owner, " ".join(line.split()[2:4])))
+    return connections
 
 
 def read_outputs(clients: Iterable[Client], stop: threading.Event) -> None:

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 
 from kvcluster.text.tables import markdown_table
-from tests.campaigns.outages.clients import JOB_LIBRARIES
 from tests.campaigns.outages.trial import LIMIT_SECONDS, Result
 
 _RECOVERY_SECONDS_MAX = 10
@@ -36,7 +35,11 @@ TABLES = {
     },
     "Redis": {
         "sentinel-30/dead-host": "Dead host, Sentinel at 30 s",
-        "sentinel-5/dead-host": "Dead host, Sentinel at 5 s",
+        **{
+            f"sentinel-5/{fault}": f"{title}, Sentinel at 5 s"
+            for fault, title in _FAULTS.items()
+            if fault != "outage"
+        },
         "redis/outage": "Down for 20 s",
         "redis/restart": "Restart",
     },
@@ -50,22 +53,23 @@ def tables(results: Results) -> Iterator[str]:
     for title, columns in TABLES.items():
         if trials := [trial for trial in columns if trial in results]:
             rows = [
-                [client, *(_cell(trial, results[trial][client]) for trial in trials)]
+                [client, *(_cell(results[trial][client]) for trial in trials)]
                 for client in results[trials[0]]
             ]
             headings = "Client", *(columns[trial] for trial in trials)
             yield from (f"## {title}", "", *markdown_table(headings, rows), "")
 
 
-def _cell(trial: str, result: Result) -> str:
+def _cell(result: Result) -> str:
     text = "**exited**" if result.has_exited else f"**over {LIMIT_SECONDS}**"
     if result.seconds is not None and result.seconds <= LIMIT_SECONDS:
         text = f"{result.seconds:.1f}"
-    errors = result.errors if trial.endswith("/restart") else 0
     counts = {
-        "error" if errors == 1 else "errors": errors,
+        "error" if result.errors == 1 else "errors": result.errors,
         "lost": result.lost,
         "repeated": result.repeated,
+        "lost pop" if result.lost_pops == 1 else "lost pops": result.lost_pops,
+        "closed": result.closed + result.worker_closed,
     }
     return ", ".join([text, *(f"{count} {what}" for what, count in counts.items() if count)])
 
@@ -76,15 +80,23 @@ def violations(results: Results) -> Iterator[str]:
         on_redis = results.get("redis/outage" if trial == "proxy/outage" else "redis/restart", {})
         for client, result in results[trial].items():
             is_excused = client in on_redis and _is_slow(on_redis[client])
-            # A job library delivers a job again if it could not acknowledge it.
-            has_repeated = result.repeated and client not in JOB_LIBRARIES
-            is_disturbed = trial == "proxy/restart" and (result.errors > 1 or has_repeated)
+            is_disturbed = trial != "proxy/outage" and _is_disturbed(trial, client, result)
             if result.lost or is_disturbed or (_is_slow(result) and not is_excused):
-                yield f"{trial}: {client}: {_cell(trial, result)}"
+                yield f"{trial}: {client}: {_cell(result)}"
     for trial in TABLES["Subscribers of one node"].keys() & results.keys():
         for client, result in results[trial].items():
             if result.seconds is None or result.seconds > LIMIT_SECONDS or result.has_exited:
-                yield f"{trial}: {client}: {_cell(trial, result)}"
+                yield f"{trial}: {client}: {_cell(result)}"
+
+
+def _is_disturbed(trial: str, client: str, result: Result) -> bool:
+    """Returns whether the failure of one node was more than a pause. Subscriptions cannot move."""
+    if client.endswith(" subscriber"):
+        return trial == "proxy/restart" and result.errors > 1
+    # Celery's worker subscribes. After a reconnection, it runs its unacknowledged jobs again.
+    if client != "Celery" and (result.repeated or result.worker_closed):
+        return True
+    return bool(result.other_errors or result.lost_pops or result.closed)
 
 
 def _is_slow(result: Result) -> bool:

@@ -8,6 +8,7 @@ import signal
 import sys
 import threading
 import time
+from collections import Counter
 from collections.abc import Callable, Iterable
 from contextlib import ExitStack, suppress
 from dataclasses import asdict, dataclass
@@ -17,7 +18,13 @@ from pathlib import Path
 from kvcluster.errors import Timeout
 from kvcluster.testing.waiting import wait_until
 from tests.campaigns.outages import latency, majority, redis_proxy
-from tests.campaigns.outages.clients import Client, Commands, environment, read_outputs
+from tests.campaigns.outages.clients import (
+    Client,
+    Commands,
+    environment,
+    open_connections,
+    read_outputs,
+)
 from tests.campaigns.outages.service import Service
 from tests.harness import HarnessError
 from tests.harness.jobs import ledger
@@ -61,6 +68,11 @@ class Result:
         seconds: the time until it worked again, or None if it did not. For a restart, this is the
             longest pause.
         errors: the errors that the application saw. For a restart, this is the maximum per node.
+        other_errors: all errors that are not among those which a move of the proxy may cause.
+        repeated: the numbers that were appended, popped or run more than once.
+        lost_pops: the elements that left a queue without reaching the application.
+        closed: the connections that were open before a fault, and that either side has closed.
+        worker_closed: the same for a job library's worker, which `closed` does not include.
     """
 
     seconds: float | None
@@ -69,6 +81,10 @@ class Result:
     acknowledged: int = 0
     lost: int = 0
     repeated: int = 0
+    other_errors: int = 0
+    lost_pops: int = 0
+    closed: int = 0
+    worker_closed: int = 0
 
 
 # The seconds and the errors of each client.
@@ -117,6 +133,7 @@ class _Trial:
         self._clients: dict[str, Client] = {}
         self._published: dict[int, float] = {}
         self._failed_node: int | None = None
+        self._connections: set[tuple[str, str, str]] = set()
         if setup == "proxy":
             self._proxy, self._hosts = Balancer(stack, self.store), [Balancer.HOST]
             self.node = self._proxy.current_node()
@@ -129,13 +146,13 @@ class _Trial:
         self._lead()
 
     def run(
-        self, stack: ExitStack, fault: str, commands: Commands, rate: float
+        self, stack: ExitStack, fault: str, commands: Commands, pause: float
     ) -> dict[str, Result]:
         env = environment(self._hosts, has_timeouts=self._setup == "timeouts")
         for name, roles in commands.items():
             self._clients[name] = Client(stack, Path(name), roles, env, self._published)
         clients = self._clients.values()
-        writers = [partial(each.write, rate) for each in clients if "write" in each.processes]
+        writers = [partial(each.write, pause) for each in clients if "write" in each.processes]
         with in_background(self._publish, partial(read_outputs, clients), *writers):
             wait_for(
                 lambda: all(each.history.done or each.has_exited for each in clients), "the clients"
@@ -147,6 +164,7 @@ class _Trial:
             if self._proxy and self._proxy.current_node() != self.node:
                 raise HarnessError("the proxy moved the clients before the fault")
             self._select(self.store.hosts)
+            self._connections = open_connections(self._clients)
             if self._setup == "direct":
                 outages = self._lose_majority(fault)
             else:
@@ -156,18 +174,36 @@ class _Trial:
             recovered = [name for name, (seconds, _) in outages.items() if seconds is not None]
             for name in self._await_clients(time.monotonic(), recovered):
                 outages[name] = None, outages[name][1]
+            closed = Counter(
+                (name, role == "work")
+                for name, role, _ in self._connections - open_connections(self._clients)
+            )
         exited = {name for name, client in self._clients.items() if client.has_exited}
         tallies = self._drain([name for name, (seconds, _) in outages.items() if seconds is None])
-        return {
-            name: Result(
+        results = {}
+        for name, client in self._clients.items():
+            tally, remaining = tallies[name], self._read_list(client.queue_key)
+            results[name] = Result(
                 *outages[name],
-                name in exited,
-                each.acknowledged,
-                len(each.never_ran),
-                each.ran_again,
+                has_exited=name in exited,
+                acknowledged=tally.acknowledged,
+                lost=len(tally.never_ran),
+                repeated=tally.ran_again + client.queue.repeated(remaining),
+                other_errors=len(client.history.errors) - client.move_errors,
+                lost_pops=client.queue.lost_pops(remaining, tally.never_ran),
+                closed=closed[name, False],
+                worker_closed=closed[name, True],
             )
-            for name, each in tallies.items()
-        }
+        return results
+
+    def _read_list(self, key: str) -> list[int]:
+        primary = wait_for(self.store.healthy_primary, "a primary")
+
+        def read() -> tuple[list[str]] | None:
+            elements = self.store.query(primary, "LRANGE", key, "0", "-1")
+            return None if elements is None else (elements,)  # An empty list also ends the wait.
+
+        return list(map(int, wait_for(read, key)[0]))
 
     def _lead(self) -> None:
         if isinstance(self.store, ClusterStore):
@@ -250,6 +286,7 @@ class _Trial:
             self._failed_node = node
             self._select(self.store.hosts.keys() - {node})
             _run_for(_PRE_STOP_SECONDS)
+            self._connections |= open_connections(self._clients)
             since = _mark(f"restarting node {node}")
             process = self.store.process(node)
             process.send_signal(signal.SIGTERM)
@@ -272,13 +309,10 @@ class _Trial:
             if worker := self._clients[name].processes.get("work"):
                 worker.kill()
                 worker.ensure_running()
-        primary = wait_for(self.store.healthy_primary, "a primary")
-        for name, client in self._clients.items():
+        for client in self._clients.values():
             if client.is_writer:
-                numbers = wait_for(
-                    partial(self.store.query, primary, "LRANGE", name, "0", "-1"), name
-                )
-                (client.folder / ledger.FILE).write_text("\n".join([*numbers, ""]))
+                numbers = self._read_list(client.list_key)
+                (client.folder / ledger.FILE).write_text("".join(f"{each}\n" for each in numbers))
 
         def tallies() -> dict[str, ledger.Tally]:
             return {
@@ -292,14 +326,14 @@ class _Trial:
         return tallies()
 
 
-def _main(setup: str, fault: str, commands: str, rate: str) -> None:
+def _main(setup: str, fault: str, commands: str, pause: str) -> None:
     result: object
     with ExitStack() as stack:
         trial = _Trial(stack, setup)
         if fault == "latency":
             result = latency.measure(trial.store.hosts[trial.node], Balancer.HOST)
         else:
-            result = trial.run(stack, fault, json.loads(commands), float(rate))
+            result = trial.run(stack, fault, json.loads(commands), float(pause))
     Path(RESULT_FILE).write_text(json.dumps(result, default=asdict))
 
 

@@ -14,7 +14,7 @@ public final class LettuceClient {
   public static void main(String[] arguments) throws InterruptedException {
     var client = create();
     if (arguments[0].equals("write")) {
-      write(client, arguments[1]);
+      write(client);
     } else {
       subscribe(client);
     }
@@ -44,12 +44,18 @@ public final class LettuceClient {
     return client;
   }
 
-  private static void write(RedisClient client, String key) {
+  private static void write(RedisClient client) {
     var commands = client.connect().sync();
     for (var lines = new Scanner(System.in); lines.hasNextLine(); ) {
       try {
-        commands.rpush(key, lines.nextLine());
-        System.out.println("ok");
+        var words = lines.nextLine().split(" ");
+        String element = null;
+        if (words.length == 1) {
+          element = commands.lpop(words[0]);
+        } else {
+          commands.rpush(words[0], words[1]);
+        }
+        System.out.println(element == null ? "ok" : "ok " + element);
       } catch (RedisException error) {
         System.out.println(error);
       }

@@ -2,8 +2,9 @@
 
 The first argument is the role of the program:
 
-- `write KEY` reads a number from each line of its input, and appends it to the list KEY. It prints
-  `ok` or an error. The programs of job libraries enqueue the number as a job instead.
+- `write` runs one command for each line of its input. `KEY NUMBER` appends the number to a list,
+  and `KEY` pops the list's first element. It prints `ok` and any popped element, or an error. The
+  programs of job libraries read only numbers, and enqueue each as a job.
 - `subscribe` prints the messages of the channel `news`. An error is a line that starts with
   `error`. If the library raises one, the program subscribes again.
 - `work` runs jobs, which append their numbers to the file of `jobs.ledger`.

@@ -15,7 +15,13 @@ app.conf.broker_transport_options = {
     "unacked_mutex_expire": 5,
 }
 task = app.task(record)
+
+
+def enqueue(number: str) -> None:
+    task.delay(int(number))
+
+
 if ROLE == "write":
-    write_each_line(task.delay)
+    write_each_line(enqueue)
 else:
     app.worker_main(["worker", "--concurrency=2"])

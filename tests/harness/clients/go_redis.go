@@ -47,10 +47,17 @@ func main() {
 		}
 	}
 	for lines := bufio.NewScanner(os.Stdin); lines.Scan(); {
-		if err := client.RPush(background, os.Args[2], lines.Text()).Err(); err != nil {
+		var element string
+		var err error
+		if key, number, isPush := strings.Cut(lines.Text(), " "); isPush {
+			err = client.RPush(background, key, number).Err()
+		} else {
+			element, err = client.LPop(background, key).Result()
+		}
+		if err != nil && err != redis.Nil {
 			fmt.Println(err)
 		} else {
-			fmt.Println("ok")
+			fmt.Println("ok", element)
 		}
 	}
 }

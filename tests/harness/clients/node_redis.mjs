@@ -1,5 +1,5 @@
 import { createClient, createSentinel } from "redis";
-import { key, password, report, role, sentinels, url, writeEachLine } from "./settings.mjs";
+import { password, report, role, sentinels, url, writeEachLine } from "./settings.mjs";
 
 const timeouts = process.env.TIMEOUTS && {
   pingInterval: 5000,
@@ -16,5 +16,5 @@ const client = sentinels
 // node-redis requires this listener. Without it, any lost connection ends the process.
 client.on("error", report);
 await client.connect();
-if (role === "write") await writeEachLine((number) => client.rPush(key, number));
+if (role === "write") await writeEachLine((key, number) => client.rPush(key, number), (key) => client.lPop(key));
 await client.subscribe("news", (message) => console.log(message));

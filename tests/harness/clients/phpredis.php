@@ -33,10 +33,18 @@ while ($argv[1] === 'subscribe') {
         usleep(100_000);
     }
 }
-while ($number = trim((string) fgets(STDIN))) {
+while ($line = trim((string) fgets(STDIN))) {
     try {
         $client ??= connect();
-        echo $client->rPush($argv[2], $number) ? 'ok' : "failed: {$client->getLastError()}", "\n";
+        $client->clearLastError();
+        $words = explode(' ', $line);
+        $reply = count($words) === 1 ? $client->lPop($line) : $client->rPush(...$words);
+        // Both an error and an empty list give false.
+        if ($client->getLastError() || (count($words) > 1 && !$reply)) {
+            echo 'failed: ', trim((string) $client->getLastError()), "\n";
+        } else {
+            echo count($words) === 1 ? "ok $reply" : 'ok', "\n";
+        }
     } catch (RedisException $error) {
         $client = null;
         echo $error->getMessage(), "\n";

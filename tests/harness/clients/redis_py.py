@@ -1,5 +1,4 @@
 import math
-import sys
 from typing import Any
 
 import redis
@@ -15,6 +14,13 @@ def connect(**options: Any) -> Any:
     return redis.Redis(str(URL.hostname), URL.port or 6379, password=URL.password, **options)
 
 
+def push_or_pop(key: str, number: str = "") -> Any:
+    if not number:
+        return client.lpop(key)
+    client.rpush(key, number)
+    return None
+
+
 def listen_until_error() -> None:
     try:
         with client.pubsub(ignore_subscribe_messages=True) as subscriber:
@@ -27,7 +33,7 @@ def listen_until_error() -> None:
 
 if ROLE == "write":
     client = connect(**TIMEOUTS)
-    write_each_line(lambda number: client.rpush(sys.argv[2], number))
+    write_each_line(push_or_pop)
 else:
     client = connect(**(TIMEOUTS and TIMEOUTS | {"socket_timeout": None}))
     wait_until(listen_until_error, "the end of the test", timeout=math.inf, interval=0.1)

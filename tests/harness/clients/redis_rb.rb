@@ -6,8 +6,9 @@ client = Redis.new(JSON.parse(ENV.fetch("REDIS_OPTIONS"), symbolize_names: true)
 $stdout.sync = true
 if ARGV[0] == "write"
   $stdin.each_line do |line|
-    client.rpush(ARGV[1], Integer(line))
-    puts "ok"
+    key, number = line.split
+    client.rpush(key, number) if number
+    puts number ? "ok" : "ok #{client.lpop(key)}"
   rescue Redis::BaseError => e
     puts e.inspect
   end

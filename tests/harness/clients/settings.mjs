@@ -1,6 +1,6 @@
 import { createInterface } from "node:readline";
 
-export const [role, key] = process.argv.slice(2);
+export const role = process.argv[2];
 export const url = process.env.REDIS_URL;
 export const { hostname: host, port, password } = new URL(url);
 export const sentinels = process.env.SENTINELS?.split(",").map((host) => ({ host, port: 26379 }));
@@ -13,9 +13,14 @@ export const ioredisOptions = {
 
 export const report = (error) => console.error(`error: ${error}`);
 
-export const writeEachLine = async (write) => {
-  for await (const number of createInterface(process.stdin)) {
-    console.log(await write(number).then(() => "ok", (error) => JSON.stringify(String(error))));
+export const writeEachLine = async (write, pop) => {
+  for await (const line of createInterface(process.stdin)) {
+    const words = line.split(" ");
+    const reply =
+      pop && words.length === 1
+        ? pop(line).then((element) => `ok ${element ?? ""}`)
+        : write(...words).then(() => "ok");
+    console.log(await reply.catch((error) => JSON.stringify(String(error))));
   }
   process.exit();
 };

@@ -20,10 +20,10 @@ if "TIMEOUTS" in os.environ:
     }
 
 
-def write_each_line(write: Callable[[int], object]) -> None:
+def write_each_line(write: Callable[..., bytes | None]) -> None:
+    """Calls `write` with the words of each line. It returns the element that it popped, if any."""
     for line in sys.stdin:
         try:
-            write(int(line))
-            print("ok")
+            print("ok", (write(*line.split()) or b"").decode())
         except Exception as error:
             print(repr(error))

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from tests.campaigns.outages import clients
-from tests.campaigns.outages.clients import History
+from tests.campaigns.outages.clients import History, Queue
 from tests.campaigns.outages.report import violations
 from tests.campaigns.outages.trial import Result
 from tests.harness.clients import PROGRAMS
@@ -27,12 +27,16 @@ def test_later_error_prolongs_the_outage() -> None:
 @pytest.mark.parametrize(
     ("trial", "result", "fails"),
     [
-        ("proxy/dead-host", Result(10, errors=5, repeated=1), False),
+        ("proxy/dead-host", Result(10, errors=5), False),
+        ("proxy/dead-host", Result(1, errors=1, other_errors=1), True),
+        ("proxy/dead-host", Result(1, repeated=1), True),
+        ("proxy/dead-host", Result(1, lost_pops=1), True),
+        ("proxy/dead-host", Result(1, closed=1), True),
+        ("proxy/dead-host", Result(1, worker_closed=1), True),
+        ("proxy/outage", Result(1, other_errors=1, repeated=1, lost_pops=1, closed=1), False),
         ("proxy/dead-host", Result(10.1), True),
         ("proxy/dead-host", Result(None), True),
         ("proxy/dead-host", Result(1, lost=1), True),
-        ("proxy/restart", Result(1, errors=1), False),
-        ("proxy/restart", Result(1, errors=2), True),
         ("proxy/restart", Result(1, repeated=1), True),
         ("service/dead-host", Result(None, lost=1), False),
         ("direct/others-paused", Result(59, errors=5), False),
@@ -42,6 +46,28 @@ def test_later_error_prolongs_the_outage() -> None:
 )
 def test_requirements_depend_on_the_setup(trial: str, result: Result, *, fails: bool) -> None:
     assert any(violations({trial: {"library": result}})) == fails
+
+
+@pytest.mark.parametrize(
+    ("client", "result", "fails"),
+    [
+        ("library subscriber", Result(1, errors=1, other_errors=3, closed=3), False),
+        ("library subscriber", Result(1, errors=2), True),
+        ("Celery", Result(1, repeated=1, worker_closed=4), False),
+        ("Celery", Result(1, closed=1), True),
+    ],
+)
+def test_only_subscribers_may_reconnect(client: str, result: Result, *, fails: bool) -> None:
+    assert any(violations({"proxy/restart": {client: result}})) == fails
+
+
+def test_lost_pop_is_neither_received_nor_left_nor_part_of_lost_writes() -> None:
+    queue = Queue(pushed={1, 2, 3, 4}, popped=[1])
+    assert queue.lost_pops(remaining=[4], lost_writes=[3]) == 1
+
+
+def test_element_that_was_received_and_is_still_queued_is_repeated() -> None:
+    assert Queue(pushed={1, 2}, popped=[1, 2]).repeated(remaining=[2]) == 1
 
 
 def test_slow_library_is_excused_only_by_the_same_outage_of_redis() -> None:
