@@ -152,10 +152,10 @@ TEST_F(StreamState, FailedWatchStillAbortsTheTransaction) {
 }
 
 TEST_F(StreamState, IsThatOfTheLastAnsweredCommand) {
-  Proxied& user = open();
+  Proxied& user = open("SELECT 1");
   holds_requests = true;
-  EXPECT_EQ(call(user, "SELECT 1; INCR n; SELECT 2"), "OK");
-  EXPECT_EQ(move(user), "1 OK");
+  EXPECT_EQ(call(user, "INCR n; SELECT 2; PING"), "");
+  EXPECT_EQ(move(user), "1 OK PONG");
   EXPECT_EQ(call("SELECT 1; GET n"), "OK 1");
 }
 
