@@ -196,7 +196,7 @@ void Relay::pass_on_reset() {
     if (bytes.empty()) break;
     proxy_.on_client_input(id_, bytes, /*is_encrypted=*/false, monotonic_now());
   }
-  proxy_.on_client_end(id_, /*is_reset=*/true);
+  if (!is_closed_) proxy_.on_client_end(id_, /*is_reset=*/true);
 }
 
 void Relay::watch() {

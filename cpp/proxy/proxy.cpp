@@ -9,8 +9,6 @@
 namespace kvcluster::proxy {
 namespace {
 
-// A node treats its own pause of this length as an outage, too.
-constexpr Duration kLongWait = std::chrono::seconds(2);
 constexpr const char* kEncryptedWarning =
     "warning: TLS connections are only passed through, and close if their node fails";
 constexpr const char* kNoOfferWarning =
@@ -24,7 +22,8 @@ Proxy::Proxy(Options options, Ports& ports, Instant now)
     : options_(std::move(options)),
       ports_(ports),
       chooser_(options_.nodes, now),
-      offers_(options_.nodes.size()) {}
+      offers_(options_.nodes.size()),
+      ticked_at_(now) {}
 
 // --- clients ---
 
@@ -46,6 +45,8 @@ bool Proxy::wants_input(ClientId id) const {
 
 void Proxy::on_client_input(ClientId id, BytesView bytes, bool is_encrypted, Instant now) {
   Client& client = clients_.at(id);
+  // The input may be as old as a pause of the proxy, which the node cannot know.
+  if (has_just_resumed(now) && ports_.has_hung_up(id)) return close(client);
   const std::optional<wire::StreamOffer>& offer = offers_[client.node];
   if (client.mode == Mode::kUnused && offer && !is_encrypted) {
     client.mode = Mode::kStream;
@@ -62,6 +63,10 @@ void Proxy::on_client_input(ClientId id, BytesView bytes, bool is_encrypted, Ins
   client.stream.add_input(bytes, is_same_cluster ? offer->applied : Index{}, now);
   charge(client);
   fit_budget(now);
+}
+
+bool Proxy::has_just_resumed(Instant now) const {
+  return now - ticked_at_ >= kLongWait || now < resumed_at_ + kCheckInterval;
 }
 
 // A write that still waits for its fence would overtake the client's newer ones.
@@ -87,7 +92,8 @@ void Proxy::on_connected(ClientId id, CheckResult result, Instant now) {
     return on_client_port(node, std::move(result), now);
   }
   // The node cannot know how long the input has waited here, so it would run an abandoned write.
-  bool may_be_abandoned = client.has_waited || client.mode == Mode::kStream;
+  bool may_be_abandoned = client.has_waited || client.mode == Mode::kStream ||
+                          now - client.stalled_since >= kMaxPromptConnect;
   if (mutated(Mutant::kHungUpStreamResumed)) may_be_abandoned = false;
   if (may_be_abandoned && ports_.has_hung_up(id)) return close(client);
   client.phase = Phase::kAttached;

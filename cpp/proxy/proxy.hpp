@@ -9,6 +9,7 @@
 // Thread-safety: none.
 #pragma once
 
+#include <chrono>
 #include <cstddef>
 #include <cstdint>
 #include <map>
@@ -68,7 +69,7 @@ class Proxy {
   // Returns true if the client's input should be read.
   [[nodiscard]] bool wants_input(ClientId id) const;
   // Requires: wants_input(). The first input decides whether the connection becomes a stream. It
-  // does not if it `is_encrypted`.
+  // does not if it `is_encrypted`. After a pause of the proxy, this may close the connection.
   void on_client_input(ClientId id, BytesView bytes, bool is_encrypted, Instant now);
   // After a half-close, the caller passes it on to the node, and the replies still arrive.
   void on_client_end(ClientId id, bool is_reset);
@@ -96,6 +97,11 @@ class Proxy {
   [[nodiscard]] std::size_t held_bytes() const { return held_bytes_; }
 
  private:
+  // A node treats its own pause of this length as an outage, too.
+  static constexpr Duration kLongWait = std::chrono::seconds(2);
+  // After a longer delay, the client may have sent newer writes on another connection.
+  static constexpr Duration kMaxPromptConnect = std::chrono::milliseconds(400);
+
   enum class Mode : std::uint8_t { kUnused, kPlain, kStream };
   enum class Phase : std::uint8_t {
     kDetached,  // it waits for a node
@@ -117,11 +123,13 @@ class Proxy {
     Instant stalled_since = Instant::max();  // no node has served it since then
     std::uint64_t run_id = 0;                // of the node, while kCut
     std::vector<NodeIndex> undecided{};      // the nodes that could not decide its writes
-    bool has_waited = false;                 // for a connection, so that its input may be outdated
+    bool has_waited = false;                 // in the listen queue, so its input may be outdated
     bool has_hung_up = false;
   };
 
   // proxy.cpp
+  // Returns true if the proxy may still be reading input that arrived during a pause of its own.
+  [[nodiscard]] bool has_just_resumed(Instant now) const;
   void attach(Client& client, Instant now);
   void on_progress(Client& client, Instant now);
   void charge(Client& client);
@@ -157,6 +165,8 @@ class Proxy {
   Instant epoch_began_at_{};
   bool needs_epoch_ = false;  // a stream has lost its connection of this epoch
   bool was_told_to_move_ = false;
+  Instant ticked_at_;
+  Instant resumed_at_ = Instant::min();  // after its last pause
 
   // Plain connections that the node has closed. They count as failed if the proxy then moves.
   std::uint64_t recent_closes_ = 0;

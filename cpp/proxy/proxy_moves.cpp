@@ -12,8 +12,6 @@ using std::chrono::milliseconds;
 
 // Linux repeats a lost connection request after a second.
 constexpr Duration kConnectTimeout = milliseconds(1000);
-// After a longer delay, the client may have sent newer writes on another connection.
-constexpr Duration kMaxPromptConnect = milliseconds(400);
 // A stopping node waits for its replies for at most a second after it has stopped reading. A stream
 // loses nothing but time by leaving sooner.
 constexpr Duration kPlainGrace = milliseconds(3000);
@@ -103,6 +101,7 @@ void Proxy::on_client_port(NodeIndex node, CheckResult result, Instant now) {
 }
 
 void Proxy::tick(Instant now) {
+  if (now - std::exchange(ticked_at_, now) >= kLongWait) resumed_at_ = now;
   const bool is_cut_off = chooser_.reaches_no_node();
   for_each_client([&](Client& client) {
     const Duration elapsed = now - client.phase_since;
@@ -188,7 +187,6 @@ void Proxy::detach(Client& client, bool is_node_lost, Instant now) {
 }
 
 void Proxy::place(Client& client, Instant now) {
-  client.has_waited |= now - client.stalled_since >= kMaxPromptConnect;
   if (now - client.stalled_since >= kLongOutage || (!node_ && chooser_.has_started()))
     return drop(client, "no node could serve it", now);
   if (!node_) return;

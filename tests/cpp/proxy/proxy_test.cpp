@@ -351,6 +351,37 @@ TEST_F(ProxyTest, NoOtherNodeGetsTheInputOfAClientThatHasHungUp) {
   EXPECT_TRUE(fencing.is_closed);
 }
 
+TEST_F(ProxyTest, ClientThatHangsUpDuringASlowConnectionRequestIsClosed) {
+  nodes[0].client_port = Outcome::kUnreachable;
+  Peer& prompt = accept();
+  Peer& late = accept();
+  Peer& patient = accept();
+  prompt.has_hung_up = late.has_hung_up = true;
+  proxy.on_connected(prompt.id, {Outcome::kPassed, "", now}, now + milliseconds(399));
+  proxy.on_connected(late.id, {Outcome::kPassed, "", now}, now + milliseconds(400));
+  proxy.on_connected(patient.id, {Outcome::kPassed, "", now}, now + milliseconds(400));
+  EXPECT_TRUE(late.is_closed);
+  EXPECT_TRUE(proxy.wants_input(prompt.id) && proxy.wants_input(patient.id));
+}
+
+TEST_F(ProxyTest, InputThatWasAbandonedDuringAPauseOfTheProxyIsDropped) {
+  Peer& before_tick = open();
+  Peer& after_tick = open();
+  Peer& patient = open();
+  Peer& later = open();
+  before_tick.has_hung_up = after_tick.has_hung_up = later.has_hung_up = true;
+  now += seconds(2);
+  send(before_tick, "b");
+  run();
+  send(after_tick, "b");
+  send(patient, "b");
+  run();
+  send(later, "b");
+  EXPECT_TRUE(before_tick.is_closed && after_tick.is_closed);
+  EXPECT_THAT(patient.to_node, EndsWith("ab"));
+  EXPECT_THAT(later.to_node, EndsWith("ab"));
+}
+
 TEST_F(ProxyTest, MetricsShowTheNodes) {
   nodes[1].readiness = Outcome::kNotReady;
   run();
