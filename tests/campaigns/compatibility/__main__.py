@@ -19,7 +19,7 @@ from tests.campaigns.compatibility.migration import SOURCES, run_migration
 from tests.campaigns.compatibility.outcomes import PartResult
 from tests.campaigns.compatibility.page import SUMMARY_HEADINGS, Section, page, summary
 from tests.campaigns.compatibility.rolling_kills import PROGRAMS, run_rounds
-from tests.campaigns.compatibility.runner import run_client_suite, run_suite
+from tests.campaigns.compatibility.runner import run_client_suite, run_suite, run_through_proxy
 from tests.campaigns.compatibility.script_comparison import (
     SCRIPT_PARTS,
     SCRIPTS_TITLE,
@@ -81,6 +81,13 @@ def _parse_arguments() -> argparse.Namespace:
         type=Path,
         help="a clone of Redis; its tests replace those of the distribution's version",
     )
+    parser.add_argument(
+        "--proxy",
+        nargs="*",
+        metavar="FILE",
+        help="compare a third-party suite, or these files of it, through the proxy with a direct "
+        "run (no page update)",
+    )
     trial = parser.add_argument_group(f"trial runs of {', '.join(_OWN_SUITES)} (no page update)")
     trial.add_argument("--scale", type=float, default=1.0, help="fraction of the full size")
     trial.add_argument("--part", help="run one command family, library, program or source")
@@ -93,6 +100,8 @@ def _parse_arguments() -> argparse.Namespace:
         parser.error(f"--part must be one of {', '.join(parts)}")
     if arguments.on_redis and arguments.only not in ("comparison", "size", "libraries", "haproxy"):
         parser.error(f"--on-redis does not apply to the {arguments.only} suite")
+    if arguments.proxy is not None and arguments.only not in suites().keys() - {"clients"}:
+        parser.error("--proxy needs --only with a third-party suite, such as tcl or redis-py")
     return arguments
 
 
@@ -125,6 +134,9 @@ def _run(name: str, arguments: argparse.Namespace) -> Section:
     _log(f"fetching {name}")
     clones = arguments.resp_repository, arguments.bullmq_repository, arguments.redis_repository
     suite = suites(*clones)[name](_WORK_DIR)
+    if arguments.proxy is not None:
+        units = run_through_proxy(suite, arguments.proxy or suite.parts(), _WORK_DIR, _log)
+        return Section(suite.title, suite.version, units, baseline="direct")
     if isinstance(suite, ClientSuite):
         units = run_client_suite(suite, _WORK_DIR, _log)
         return Section(suite.title, suite.version, units, NOTE, REASONS, baseline="redis-py")
@@ -150,7 +162,7 @@ def main() -> int:
             _log(f"{failure.name}: {failure.message[:_MAX_MESSAGE_LENGTH]!r}")
         if name in (*_OWN_SUITES, "clients"):
             errors += [f"failed: {failure.name}" for failure in section.unexplained]
-        if not arguments.is_trial:
+        if not arguments.is_trial and arguments.proxy is None:
             _PAGE.write_text(page(section, _PAGE.read_text()))
     _log("\n".join(table(SUMMARY_HEADINGS, summary(sections))))
     for message in errors:

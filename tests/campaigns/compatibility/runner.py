@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import subprocess
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from dataclasses import replace
 from pathlib import Path
 
@@ -20,8 +21,10 @@ from tests.harness.servers import (
     Server,
     ServerFactory,
     close_connections,
+    local_cluster,
     redis_server,
     redis_version,
+    send_command,
     three_node_cluster,
 )
 
@@ -68,15 +71,46 @@ def run_client_suite(suite: ClientSuite, work_dir: Path, log: Log) -> list[PartR
     return units
 
 
+def run_through_proxy(suite: Suite, parts: list[str], work_dir: Path, log: Log) -> list[PartResult]:
+    """Runs each part directly, and then through the proxy. Only tests that pass directly count."""
+    units = []
+    for part in parts:
+        direct = passing_tests(_run_on_cluster(suite, part, work_dir))
+        proxied = _run_on_cluster(suite, part, work_dir, _proxied_cluster)
+        for name, tests in direct.items():
+            units.append(compare(name, tests, proxied))
+            log(f"{name}: {units[-1].passed} of {len(tests)} passed")
+    return units
+
+
+@contextmanager
+def _proxied_cluster() -> Iterator[Server]:
+    """Runs three nodes and a proxy. Its node is the leader, as in `three_node_cluster`."""
+    with local_cluster() as cluster:
+        proxy = cluster.proxy()
+        port = proxy.client().get_connection_kwargs()["port"]
+        send_command(cluster.port(cluster.wait_for_leader()), f"KV.TRANSFER {proxy.node()}")
+        cluster.wait_for_leader()
+        close_connections(port)
+
+        def ensure_running() -> None:
+            for node in set(cluster.ids) - set(cluster.running):
+                cluster.restart(node)
+
+        yield Server(port, ensure_running)
+
+
 def _baseline_path(suite: Suite, work_dir: Path) -> Path:
     """Returns the file that caches the outcomes on Redis."""
     return work_dir / f"{suite.version.replace(' ', '-')}-on-{redis_version()}.outcomes"
 
 
-def _run_on_cluster(suite: Suite, name: str, work_dir: Path) -> list[Outcome]:
+def _run_on_cluster(
+    suite: Suite, name: str, work_dir: Path, start: ServerFactory = three_node_cluster
+) -> list[Outcome]:
     file = _baseline_path(suite, work_dir).with_suffix(".cluster")
     file.unlink(missing_ok=True)
-    _run_part(suite, name, three_node_cluster, file)
+    _run_part(suite, name, start, file)
     return read_outcomes(file.read_text())
 
 
