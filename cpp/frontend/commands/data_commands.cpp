@@ -91,7 +91,8 @@ void submit_data_command(const CommandCall& call, Blocker& blocker, Listeners& l
     track_replay(call, BytesView(buffer).substr(begin), listeners.watches);
   }
   StreamHooks* const stream = call.submitter.stream();
-  if (info->block_ms && (stream == nullptr || stream->may_block(*info))) {
+  if (info->block_ms && (stream == nullptr || stream->may_block(info->is_write))) {
+    if (stream != nullptr) info->block_ms = stream->remaining_ms(*info->block_ms);
     Bytes request = buffer.substr(begin);
     call.batch.cancel();
     if (info->is_write) return blocker.start<BlockedWrite>(args, std::move(request), *info);

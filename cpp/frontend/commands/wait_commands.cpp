@@ -21,7 +21,8 @@ HandlerResult wait_for_copies(const CommandCall& call, ReplicaWait wait) {
   if (call.client.transaction.active()) {  // a transaction never blocks
     return wait.reply(Copies::of(call.client.last_write, view.durable_indices()));
   }
-  wait.timeout_ms = *timeout_ms;
+  const StreamHooks* const stream = call.submitter.stream();
+  wait.timeout_ms = stream == nullptr ? *timeout_ms : stream->remaining_ms(*timeout_ms);
   return wait;
 }
 

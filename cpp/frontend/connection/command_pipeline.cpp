@@ -92,7 +92,7 @@ bool CommandPipeline::run(wire::RespParser::Outcome outcome) {
   if (stream_) stream_->begin_command(parser_.consumed());
   if (outcome != kCommand) {
     refuse_input(outcome);
-    if (stream_ && outcome != kEmpty) stream_->end_command(/*is_valid=*/false);
+    if (stream_) stream_->end_command(/*has_failed=*/outcome != kEmpty);
     return true;
   }
   const Args args = parser_.args();
@@ -107,7 +107,7 @@ bool CommandPipeline::run(wire::RespParser::Outcome outcome) {
   if (admission != ProxiedStream::Admission::kAdmitted)
     return admission == ProxiedStream::Admission::kHandled;
   const bool is_done = admit_and_record(args);
-  is_done ? stream_->end_command(/*is_valid=*/true) : stream_->suspend_command();
+  is_done ? stream_->end_command(recorder_.has_failed()) : stream_->suspend_command();
   return is_done;
 }
 
@@ -128,7 +128,7 @@ void CommandPipeline::refuse_input(wire::RespParser::Outcome outcome) {
 void CommandPipeline::open_stream(BytesView hello) {
   if (auto decoded = wire::decode_stream_hello(hello)) {
     stream_ = std::make_unique<ProxiedStream>(
-        ProxiedStream::Context{parts_, client_, queue_, recorder_, pops_, submitter_, blocker_},
+        ProxiedStream::Context{parts_, client_, queue_, pops_, submitter_, blocker_},
         *std::move(decoded));
     return;
   }

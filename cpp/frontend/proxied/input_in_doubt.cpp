@@ -15,8 +15,7 @@ constexpr const char* kOvertakenWriteError =
     "connection was applied. Retry it if that order is acceptable.";
 constexpr const char* kOvertakenReadError =
     "ERR the reply to this read was lost when its node failed, and its keys may have changed "
-    "since. "
-    "Repeat the read.";
+    "since. Repeat the read.";
 constexpr const char* kFatalCommandError =
     "ERR the command was not applied. Two nodes failed while they were running it, so it was not "
     "given to a third.";
@@ -24,6 +23,11 @@ constexpr const char* kFatalCommandError =
 bool names_its_keys(const kv::Command& command) {
   return command.has(kv::Command::kReadonly) && !command.has(kv::Command::kSorts) &&
          command.group != "scripting" && command.group != "stream";
+}
+
+// A collision only causes an error for a read that could have run again.
+std::size_t key_hash(kv::Database database, BytesView key) {
+  return std::hash<BytesView>()(key) + database;
 }
 
 }  // namespace
@@ -58,17 +62,22 @@ std::vector<Index> InputInDoubt::load() {
   const kv::StateMachine& state = *view_.state();
   is_decidable_ = state.saved_replies().is_complete(hello_.proxy, hello_.place.since);
   if (mutated(Mutant::kMissingRepliesTrusted)) is_decidable_ = true;
+  std::vector<kv::SavedReply> found =
+      state.saved_replies().find(hello_.proxy, hello_.stream, hello_.place.answered);
+  const auto is_pending_pop = [&](const kv::SavedReply& saved) {
+    return saved.is_blocking && state.keyspace().pending_pops().owner_of(saved.index) != kNoNode;
+  };
+  // An APPLIED error would lose the element, which returns to its key if the stream closes.
+  is_decidable_ &= std::ranges::none_of(found, [&](const kv::SavedReply& saved) {
+    return saved.was_too_large && saved.position > hello_.place.answered && is_pending_pop(saved);
+  });
   std::vector<Index> pops;
   saved_.clear();
   memory_bytes_ = 0;
-  for (kv::SavedReply& saved :
-       state.saved_replies().find(hello_.proxy, hello_.stream, hello_.place.answered)) {
+  for (kv::SavedReply& saved : found) {
     const bool is_answered = saved.position <= hello_.place.answered;
     // A pop that this stream may not deliver must stay pending.
-    const bool is_delivered = is_answered || is_decidable_;
-    if (saved.is_blocking && is_delivered &&
-        state.keyspace().pending_pops().owner_of(saved.index) != kNoNode)
-      pops.push_back(saved.index);
+    if (is_pending_pop(saved) && (is_answered || is_decidable_)) pops.push_back(saved.index);
     if (mutated(Mutant::kSavedReplyIgnored)) continue;
     if (is_answered || !is_decidable_) continue;
     memory_bytes_ += sizeof(saved) + memory_of(saved.reply);
@@ -115,8 +124,13 @@ void InputInDoubt::on_read(std::uint64_t id, const kv::Command& command, Args ar
   if (mutated(Mutant::kOvertakenReadRuns)) return;
   RepeatedRead read{saved_.front().index, client_.database, {}, command.name == "watch"};
   if (read.is_watch || names_its_keys(command)) {
-    for (const BytesView key : kv::extract_keys(command, args)) read.keys.emplace_back(key);
+    for (const BytesView key : kv::extract_keys(command, args)) {
+      read.keys.emplace_back(key);
+      changed_at_.try_emplace(key_hash(read.database, key));
+    }
   }
+  first_write_ = first_write_ == Index{} ? read.write : first_write_;
+  cursor_ = {first_write_};
   replacements_.emplace(id, std::move(read));
 }
 
@@ -126,6 +140,7 @@ bool InputInDoubt::on_completion(replica::Completion& completion) {
   if (replacement.empty()) return false;
   if (const auto* const read = std::get_if<RepeatedRead>(&replacement.mapped()))
     return completion.outcome == kReplied && !check(*read, completion.reply);
+  if (replacements_.empty()) changed_at_.clear();
   completion.outcome = kReplied;
   auto* const saved = std::get_if<kv::SavedReply>(&replacement.mapped());
   if (saved == nullptr) {
@@ -143,7 +158,7 @@ bool InputInDoubt::on_completion(replica::Completion& completion) {
 }
 
 // The state is at least as new as the one that the read has seen.
-bool InputInDoubt::has_changed(const RepeatedRead& read, BytesView key) const {
+bool InputInDoubt::has_changed(const RepeatedRead& read, BytesView key) {
   const kv::StateMachine* const state = view_.state();
   const node::ChangeRing* const ring = view_.changes();
   if (state == nullptr || ring == nullptr) return true;
@@ -153,17 +168,25 @@ bool InputInDoubt::has_changed(const RepeatedRead& read, BytesView key) const {
     return !read.is_watch && (kv::is_stream(lookup.record.type) ||
                               kv::has_passed(lookup.record.first_expiry(), view_.estimated_time()));
   }
-  bool is_deleted = ring->oldest() > read.write;
-  const auto visit = [&](const kv::Change& change) {
-    is_deleted |= change.key == key && change.database == read.database;
+  if (ring->oldest() > read.write) return true;
+  read_history(*ring);
+  return changed_at_.at(key_hash(read.database, key)) >= read.write;
+}
+
+void InputInDoubt::read_history(const node::ChangeRing& ring) {
+  if (cursor_.next < ring.oldest()) cursor_ = {ring.oldest()};
+  std::vector<Index*> changed;
+  const node::ChangeRing::Visitor visit = [&](const kv::Change& change) {
+    const auto found = changed_at_.find(key_hash(change.database, change.key));
+    if (found != changed_at_.end()) changed.push_back(&found->second);
   };
-  for (node::ChangeRing::Cursor cursor{read.write}; !is_deleted && ring->read(cursor, visit);) {
+  for (; const auto revision = ring.read(cursor_, visit); changed.clear()) {
+    for (Index* const index : changed) *index = std::max(*index, *revision);
   }
-  return is_deleted;
 }
 
 // Returns false if it has replaced the reply with an error.
-bool InputInDoubt::check(const RepeatedRead& read, kv::Reply& reply) const {
+bool InputInDoubt::check(const RepeatedRead& read, kv::Reply& reply) {
   const auto is_changed = [&](BytesView key) { return has_changed(read, key); };
   if (!read.keys.empty() && std::ranges::none_of(read.keys, is_changed)) return true;
   auto* const revisions = std::get_if<kv::Array>(&reply.value);

@@ -12,6 +12,7 @@
 
 #include "frontend/handler/local_command.hpp"
 #include "kv/machine/saved_replies.hpp"
+#include "node/change_ring.hpp"
 #include "wire/stream_protocol.hpp"
 
 namespace kvcluster::frontend {
@@ -64,14 +65,20 @@ class InputInDoubt {
   };
   using Replacement = std::variant<kv::SavedReply, kv::Reply, RepeatedRead>;
 
-  [[nodiscard]] bool has_changed(const RepeatedRead& read, BytesView key) const;
-  [[nodiscard]] bool check(const RepeatedRead& read, kv::Reply& reply) const;
+  [[nodiscard]] bool has_changed(const RepeatedRead& read, BytesView key);
+  void read_history(const node::ChangeRing& ring);
+  [[nodiscard]] bool check(const RepeatedRead& read, kv::Reply& reply);
 
   const NodeView& view_;
   ClientState& client_;
   const wire::StreamHello& hello_;
   std::deque<kv::SavedReply> saved_;                   // of the commands that have not been parsed
   std::map<std::uint64_t, Replacement> replacements_;  // by request ID
+  // The last change of each key of the repeated reads, by its hash. One pass over the history
+  // serves all reads that have been parsed.
+  std::map<std::size_t, Index> changed_at_;
+  node::ChangeRing::Cursor cursor_{};
+  Index first_write_;  // of any repeated read
   std::size_t memory_bytes_ = 0;
   bool is_decidable_ = false;
 };

@@ -98,8 +98,7 @@ bool ProxiedStream::may_run(const CommandCall& call, const kv::Command* command)
 }
 
 // A command that was refused here would be reported as not applied, whatever earlier nodes did.
-void ProxiedStream::end_command(bool is_valid) {
-  const bool has_failed = !is_valid || context_.recorder.has_failed();
+void ProxiedStream::end_command(bool has_failed) {
   const bool was_refused =
       has_failed && (command_ == nullptr || !is_node_command(*command_, args_));
   command_ = nullptr;
@@ -179,14 +178,14 @@ bool ProxiedStream::resume() {
 
 // --- requests ---
 
-bool ProxiedStream::may_block(kv::RequestInfo& info) {
-  if (end_ <= doubt_.undecided_until() && (doubt_.is_decidable() || info.is_write)) return false;
-  if (doubt_.fate(end_, info.is_write) != Fate::kRuns) return false;
-  if (is_first_unanswered() && *info.block_ms > 0) {
-    info.block_ms =
-        std::max<std::int64_t>(1, *info.block_ms - static_cast<std::int64_t>(hello_.waited_ms));
-  }
-  return true;
+bool ProxiedStream::may_block(bool is_write) const {
+  if (end_ <= doubt_.undecided_until() && (doubt_.is_decidable() || is_write)) return false;
+  return doubt_.fate(end_, is_write) == Fate::kRuns;
+}
+
+std::int64_t ProxiedStream::remaining_ms(std::int64_t timeout_ms) const {
+  if (timeout_ms == 0 || !is_first_unanswered()) return timeout_ms;
+  return std::max<std::int64_t>(1, timeout_ms - static_cast<std::int64_t>(hello_.waited_ms));
 }
 
 BytesView ProxiedStream::resolved() const {

@@ -29,7 +29,6 @@ class ProxiedStream final : StreamHooks {
     Parts& parts;
     ClientState& client;
     ReplyQueue& queue;
-    const CommandRecorder& recorder;
     const PopDelivery& pops;
     RequestSubmitter& submitter;
     const Blocker& blocker;
@@ -46,7 +45,7 @@ class ProxiedStream final : StreamHooks {
   // Returns false if it has answered the command instead. `command` is nullptr if it is unknown.
   [[nodiscard]] bool may_run(const CommandCall& call, const kv::Command* command);
   void suspend_command() { command_ = nullptr; }
-  void end_command(bool is_valid);
+  void end_command(bool has_failed);
   void consume(std::size_t bytes);
 
   // --- The output.
@@ -64,7 +63,8 @@ class ProxiedStream final : StreamHooks {
   enum class Phase : std::uint8_t { kRestoring, kRestored, kFencing, kConfirming, kRunning };
   using Fate = InputInDoubt::Fate;
 
-  bool may_block(kv::RequestInfo& info) override;
+  [[nodiscard]] bool may_block(bool is_write) const override;
+  [[nodiscard]] std::int64_t remaining_ms(std::int64_t timeout_ms) const override;
   [[nodiscard]] BytesView resolved() const override;
   bool prepare(std::uint64_t id, Mode mode) override;
   void on_write() override;

@@ -24,9 +24,10 @@ using Mode = replica::RequestBatch::Mode;
 // What the stream of a proxy adds to the requests of its connection (proxied/proxied_stream.hpp).
 class StreamHooks {
  public:
-  // Returns false if the command must not wait, because its request will be replaced. Otherwise
-  // deducts the time that the command has waited on earlier nodes.
-  [[nodiscard]] virtual bool may_block(kv::RequestInfo& info) = 0;
+  // Returns false if the command must not wait, because its request will be replaced.
+  [[nodiscard]] virtual bool may_block(bool is_write) const = 0;
+  // Deducts the time that the current command has waited on earlier nodes. 0 means no timeout.
+  [[nodiscard]] virtual std::int64_t remaining_ms(std::int64_t timeout_ms) const = 0;
   // What the current command has resolved on earlier nodes. See BlockedCommand::resolved().
   [[nodiscard]] virtual BytesView resolved() const = 0;
   // Tags the open request of the batch. Returns false if it has replaced and committed it instead.

@@ -30,6 +30,7 @@ SavedReply decode_saved_reply(Index index, BytesView encoded) {
   if ((flags & kSavedDeadlines) != 0)
     saved.deadlines = {Index(in.varint()), in.varint(), in.varint(), in.varint()};
   auto reply = decode_reply(in.raw(in.remaining()));
+  saved.was_too_large = !reply;
   saved.reply = reply
                     ? *std::move(reply)
                     : Reply::error(error_line(

@@ -28,7 +28,8 @@ struct SavedReply {
   Bytes user;
   bool in_session = false;
   Deadlines deadlines{};
-  Reply reply{};  // an APPLIED error if it was too large
+  Reply reply{};
+  bool was_too_large = false;  // so that `reply` is an APPLIED error
 };
 
 class SavedReplies {

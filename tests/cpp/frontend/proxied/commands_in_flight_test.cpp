@@ -123,6 +123,14 @@ TEST_F(InFlight, CommandThatAMoveSplitsRunsOnce) {
   }
 }
 
+TEST_F(InFlight, BlankLinesAreAnsweredWithoutAReply) {
+  EXPECT_EQ(call(user, "INCR k;;"), "1");
+  EXPECT_FALSE(user.stream.has_unanswered_input());
+  EXPECT_EQ(call(user, ";MULTI;;INCR k;"), "OK QUEUED");
+  EXPECT_EQ(after_loss(";EXEC;;INCR k;"), "[2] 3");
+  EXPECT_FALSE(user.stream.has_unanswered_input());
+}
+
 TEST_F(InFlight, OpenTransactionContinuesWithoutRepeatingItsReplies) {
   EXPECT_EQ(call(user, "MULTI; INCR k"), "OK QUEUED");
   EXPECT_EQ(after_loss("SELECT 1; INCR k"), "QUEUED QUEUED");
@@ -214,6 +222,12 @@ TEST_F(InFlight, ReadBeforeAnAppliedWriteNeverSeesALaterState) {
   }
 }
 
+TEST_F(InFlight, EachMissingKeyIsComparedWithTheWriteThatFollowedItsRead) {
+  call("MSET early 1 late 1");
+  EXPECT_THAT(after_loss("GET never; DEL early; GET early; GET late; DEL late; GET late; INCR k"),
+              MatchesRegex("nil 1 nil " + lost_read + "1 nil 1"));
+}
+
 TEST_F(InFlight, ReadBeforeAnAppliedWriteFailsIfItsKeyHasChangedOrExpiredSince) {
   call("SET changed 1; SET expiring 1 PX 100");
   lose(user, "GET changed; GET expiring; INCR k");
@@ -267,6 +281,23 @@ TEST_F(InFlight, BlockingCommandWaitsForTheRestOfItsTime) {
     advance(milliseconds(200));
     EXPECT_EQ(replies(user), "nil") << command;
   }
+}
+
+TEST_F(InFlight, WaitWaitsForTheRestOfItsTime) {
+  EXPECT_EQ(call(user, "WAIT 5 10000"), "");
+  advance(seconds(9));
+  EXPECT_EQ(move(user), "");
+  advance(milliseconds(1100));
+  EXPECT_EQ(replies(user), "0");
+}
+
+TEST_F(InFlight, PopWhoseReplyIsTooLargeToSaveIsNotConfirmed) {
+  state.set_saved_reply_bytes(8000);
+  EXPECT_EQ(call(user, "BLPOP q 0"), "");
+  call("RPUSH q " + Bytes(5000, 'x'));
+  EXPECT_EQ(move(user), "");
+  expect_end(user, FrameKind::kUndecided);
+  EXPECT_TRUE(has_pending_pops());
 }
 
 TEST_F(InFlight, XreadKeepsTheMeaningOfDollar) {
