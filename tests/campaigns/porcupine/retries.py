@@ -72,41 +72,52 @@ class RetryingClient(Client):
     ) -> None:
         super().__init__(number, node, port, history, readonly=False)
         self._proxy = proxy
+        self._is_greeted = False
         self._served_at = time.monotonic()
         self.closes: Counter[str] = Counter()  # By cause.
         self.resent_writes: Counter[str] = Counter()  # By the cause of the close.
         self.move_errors = 0
 
+    def close(self) -> None:
+        super().close()
+        self._is_greeted = False
+
     def _send(self, call: Call) -> Any:
         for _ in poll(_TIMEOUT_SECONDS, _RETRY_PAUSE_SECONDS):
+            is_sent = False
             try:
-                reply = super()._send(call)
+                # A library's handshake also keeps its commands from a proxy that has no node.
+                if self._is_greeted or self._greet():
+                    is_sent = True
+                    reply = super()._send(call)
+                    if not isinstance(reply, hiredis.ReplyError):
+                        self._served_at = time.monotonic()
+                        return reply
+                    if str(reply).split()[0] not in _RETRIED:
+                        return reply
             except ConnectionRefusedError:
-                continue
+                pass
             except ConnectionError:
-                self._record_close(call)
-            else:
-                if not isinstance(reply, hiredis.ReplyError):
-                    self._served_at = time.monotonic()
-                if (
-                    not isinstance(reply, hiredis.ReplyError)
-                    or str(reply).split()[0] not in _RETRIED
-                ):
-                    return reply
+                self._record_close(call if is_sent and call.writes else None)
             self.close()
         raise TimeoutError
 
-    def _record_close(self, call: Call) -> None:
+    def _greet(self) -> bool:
+        self._is_greeted = (self._connection or self._connect()).call(["PING"]) == "PONG"
+        return self._is_greeted
+
+    def _record_close(self, write: Call | None) -> None:
         cause = _UNEXPLAINED
         if self._proxy and self._proxy.claim_close():
             cause = "counted by the proxy"
         elif time.monotonic() - self._served_at >= _LONG_OUTAGE_SECONDS:
             cause = "after a long outage"
         self.closes[cause] += 1
-        if call.writes:
+        if write:
             self.resent_writes[cause] += 1
             if cause != _UNEXPLAINED:
-                self._history.calls.append(replace(call))
+                self._history.calls.append(replace(write))
+                self._history.end_groups()  # Many unknown outcomes at once slow the search.
 
     def _is_not_applied(self, error: str) -> bool:
         is_of_move = error.startswith(("ERR the command was not applied", "ERR the reply to this"))

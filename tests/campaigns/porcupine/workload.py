@@ -91,6 +91,11 @@ class History:
     errors: list[str] = field(default_factory=list)  # Unexpected error replies.
     numbers: itertools.count[int] = field(default_factory=itertools.count)
 
+    def end_groups(self) -> None:
+        """Makes all further calls use new keys."""
+        while (next(self.numbers) + 1) % _CALLS_PER_GROUP:
+            pass
+
     def final_reads(self) -> list[Call]:
         """Returns a read of each key, which detects writes that were lost after their last use."""
         return [
