@@ -112,6 +112,10 @@ void Proxy::tick(Instant now) {
       return detach(client, /*is_node_lost=*/false, now);
     if (client.phase == Phase::kCut && elapsed >= kLongOutage)
       return drop(client, "its node does not answer", now);
+    // No answer will end the stall of a stream whose last command is incomplete.
+    if (client.phase == Phase::kAttached && elapsed >= kLongOutage / 2 &&
+        !client.stream.awaits_fence())
+      client.stalled_since = Instant::max();
     if (client.phase != Phase::kConnecting || elapsed < kConnectTimeout) return;
     ports_.check(client.node);
     detach(client, /*is_node_lost=*/false, now);

@@ -30,9 +30,11 @@ void RequestSubmitter::send(const kv::Reply& reply) {
   if (!is_silent()) wire::encode_reply(reply, client_.version, queue_.add_ready());
 }
 
-// An overload is no reason to leave this node.
+// Neither an overload nor a client's KV.MININDEX is a reason for all streams to leave this node.
 void RequestSubmitter::report_outage(BytesView error, LimitKind limit) {
-  if (stream_ != nullptr && limit == LimitKind::kNone && is_retryable(error)) stream_->on_outage();
+  if (stream_ == nullptr || limit != LimitKind::kNone || !is_retryable(error)) return;
+  const kv::StateMachine* const state = view_.state();
+  if (state == nullptr || client_.min_index <= state->applied()) stream_->on_outage();
 }
 
 void RequestSubmitter::send_error(BytesView text, LimitKind limit) {

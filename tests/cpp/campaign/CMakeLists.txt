@@ -7,7 +7,7 @@ endif()
 
 kv_test(mutants SOURCES mutants_test.cpp DEPENDS base)
 target_compile_definitions(mutants_test PRIVATE KV_PROGRAM_DIR="${PROJECT_BINARY_DIR}")
-add_dependencies(mutants_test kvstore kv_client election_test kv_sim kv_sim_mutants)
+add_dependencies(mutants_test kvstore kv_client kv_proxy election_test kv_sim kv_sim_mutants)
 
 # `./dev test --all` runs these mutants, which are detected within a few seeds. Use kv_sim --mutants
 # to run all of them.
@@ -29,7 +29,10 @@ foreach(mutant IN ITEMS
         MajorityForms FollowerReadBeforeNoop ClientsStay
         SubscribeGetsLoading AbandonedWriteRuns UnreadInputRuns StaleForwardAccepted AbsenceIgnored
         OutageConfirmsPop ReplyBeforeApply ReplyBeforeInvalidation
-        RetransmittedInputRuns UnsubscribeBeforeCatchUp)
+        RetransmittedInputRuns UnsubscribeBeforeCatchUp
+        OldEpochAccepted ResumeBeforeFence SavedReplyIgnored OvertakenWriteRuns OvertakenReadRuns
+        MissingRepliesTrusted StateAheadOfReplies WatchRenewedByMove ResumedPopUnconfirmed
+        ReturnedPopReplied LateSavedReply HungUpStreamResumed PartialFramePassed)
   add_test(NAME Mutants.SimulatorFinds${mutant}
            COMMAND kv_sim_mutants --first 1 --seeds 100 --seconds 60 --jobs 2 ${mutant})
   set_tests_properties(Mutants.SimulatorFinds${mutant}

@@ -42,7 +42,8 @@ TEST_P(ReleasePrograms, ContainNoMutantSwitch) {
 }
 
 INSTANTIATE_TEST_SUITE_P(All, ReleasePrograms,
-                         testing::Values("kvstore", "kv_client", "election_test", "kv_sim"));
+                         testing::Values("kvstore", "kv_client", "kv_proxy", "election_test",
+                                         "kv_sim"));
 
 }  // namespace
 }  // namespace kvcluster

@@ -244,6 +244,18 @@ TEST_F(ProxyTest, StreamClosesIfNoNodeServesItFor10Seconds) {
   expect_dropped(peer, "no node could serve it");
 }
 
+TEST_F(ProxyTest, StreamWithAnIncompleteCommandSurvivesTwoMoves) {
+  Peer& peer = open("b");
+  for (const NodeIndex node : {NodeIndex{0}, NodeIndex{1}}) {
+    kill(node);
+    proxy.on_node_end(peer.id, now);
+    run();
+    ASSERT_EQ(peer.node, node + 1);
+    answer(peer, 1);
+    run(seconds(11));
+  }
+}
+
 TEST_F(ProxyTest, ConnectionsCloseIfNoNodeIsReachableFor10Seconds) {
   Peer& peer = open();
   set_all(Outcome::kUnreachable, Outcome::kUnreachable);

@@ -51,14 +51,14 @@ TEST(Simulation, CheckedSeedsReachRarePaths) {
   Coverage coverage;
   std::uint64_t seed = 0;
   for (const Path path :
-       {Path::kSnapshotInstalled,  Path::kTornTail,         Path::kLogTruncated,
-        Path::kSegmentRotated,     Path::kOnceDeduplicated, Path::kStreamTrimmed,
-        Path::kRepairCompleted,    Path::kCloneRejected,    Path::kMultiPageRead,
-        Path::kScriptBySha,        Path::kScriptFailed,     Path::kScriptUsedRandom,
-        Path::kTimeExceeded,       Path::kMemoryExceeded,   Path::kSizeExceeded,
-        Path::kTransactionAborted, Path::kWriteTransaction, Path::kReadTransaction,
-        Path::kDryRunCompared,     Path::kDryRunReplaced,   Path::kPopWoken,
-        Path::kMessageDelivered,   Path::kSnapshotContinued}) {
+       {Path::kSnapshotInstalled,  Path::kTornTail,          Path::kLogTruncated,
+        Path::kSegmentRotated,     Path::kOnceDeduplicated,  Path::kStreamTrimmed,
+        Path::kRepairCompleted,    Path::kCloneRejected,     Path::kMultiPageRead,
+        Path::kScriptBySha,        Path::kScriptFailed,      Path::kScriptUsedRandom,
+        Path::kTimeExceeded,       Path::kMemoryExceeded,    Path::kSizeExceeded,
+        Path::kTransactionAborted, Path::kWriteTransaction,  Path::kReadTransaction,
+        Path::kDryRunCompared,     Path::kDryRunReplaced,    Path::kPopWoken,
+        Path::kMessageDelivered,   Path::kSnapshotContinued, Path::kStreamResumed}) {
     while (coverage.count(path) == 0 && seed < kLastSeed) {
       coverage.add(simulate(options_for(++seed)).coverage);
     }

@@ -419,6 +419,19 @@ TEST_F(InFlight, NodeSaysMoveInsteadOfReportingAnUnknownOutcome) {
   EXPECT_EQ(move(user), "1");
 }
 
+TEST_F(InFlight, IndexThatNoNodeHasReachedCausesNoMove) {
+  for (const auto& [index, signal] :
+       {std::pair("1000000", FrameKind::kOutput), std::pair("1", FrameKind::kMove)}) {
+    Proxied& reader = open(Bytes("READONLY; KV.MININDEX ") + index);
+    holds_requests = true;
+    lose(reader, "GET k");
+    complete(Outcome::kReplied, kv::Reply::error("TRYAGAIN this node is behind"));
+    release();
+    replies(reader);
+    EXPECT_EQ(reader.signal, signal) << index;
+  }
+}
+
 TEST_F(InFlight, InputThatAStoppingNodeHasNotRunIsNotInDoubt) {
   call(user, "BLPOP q 0; CONFIG SET maxclients 50");
   stop_node();
