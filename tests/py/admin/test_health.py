@@ -203,7 +203,7 @@ def test_every_warning_has_a_test_and_is_documented(
     others |= {"cannot_commit", "checksums_differ", "disk_stalled", "disks_full"}
     assert names == {*CAUSES, *others}
     runbook = (repository / "docs/runbooks/monitoring.md").read_text()
-    assert set(re.findall(r"^\| `(\w+_\w+)` \|", runbook, re.MULTILINE)) == names
+    assert set(re.findall(r"^\| `(?!kvcluster_)(\w+_\w+)` \|", runbook, re.MULTILINE)) == names
 
 
 def test_healthy_cluster_passes_the_check(cluster: LocalCluster) -> None:

@@ -59,6 +59,7 @@ class TestSubmodule:
                 item.target.id
                 for item in node.body
                 if isinstance(item, ast.AnnAssign) and isinstance(item.target, ast.Name)
+                if not ast.unparse(item.annotation).startswith("ClassVar[")
             )
             if fields:
                 assert getattr(module, name).__match_args__ == fields, name

@@ -106,7 +106,8 @@ def test_copied_data_directory_is_rejected(start_cluster: StartCluster, tmp_path
         cluster.restart(member)
         cluster.wait_for_convergence()
         argv = Path(f"/proc/{cluster.pid(member)}/cmdline").read_text().split("\0")[:-1]
-        for flag, value in (("--port", "0"), ("--peer-port", "0"), ("--data-dir", str(copy))):
+        ports = dict.fromkeys(("--port", "--peer-port", "--http-port"), "0")
+        for flag, value in {**ports, "--data-dir": str(copy)}.items():
             argv[argv.index(flag) + 1] = value
         duplicate = subprocess.Popen(argv, stderr=subprocess.PIPE, text=True)
         try:
