@@ -35,6 +35,8 @@ class Socket {
   [[nodiscard]] virtual BytesView local() const { return {}; }
   // The client's IPv4 address or IPv6 network. Limits apply to all connections of one source.
   [[nodiscard]] virtual std::string source() const = 0;
+  // Returns true for a stream of a ProxyLink.
+  [[nodiscard]] virtual bool is_channel() const { return false; }
 
   // A failed read or write closes this buffer. The input that has arrived is still delivered.
   [[nodiscard]] virtual wire::OutputBuffer& output() = 0;

@@ -18,8 +18,6 @@ constexpr Duration kVerifyInterval = std::chrono::seconds(10);
 constexpr Duration kRetryInterval = 2 * proxy::kCheckTimeout;
 // A result outlasts a few timeouts, but not an HTTP port that stays silent.
 constexpr Duration kResultLifetime = 3 * kVerifyInterval;
-// A node accepts 1,024 handshakes at once, so 32 proxies can move to it at the same time.
-constexpr std::size_t kMaxHandshakes = 32;
 
 }  // namespace
 
@@ -39,7 +37,7 @@ void NodeTls::on_readiness(const proxy::CheckResult& result, const tcp::endpoint
   done_ = std::move(done);
   response_.clear();
   is_overdue_ = false;
-  side_.emplace(tcp::socket(timer_.get_executor()));
+  side_.emplace(timer_.get_executor());
   timer_.expires_after(proxy::kCheckTimeout);
   timer_.async_wait([this, expiry = timer_.expiry()](const std::error_code& error) {
     if (error || !side_ || timer_.expiry() != expiry) return;
@@ -108,22 +106,6 @@ std::optional<std::string> NodeTls::check_for_new_client() {
   if (status) return client_check_;
   tls_.log_passing_through(status.error().context);
   return std::nullopt;
-}
-
-void NodeTls::queue_handshake(std::function<bool()> begin) {
-  queued_.push_back(std::move(begin));
-  begin_handshakes();
-}
-
-void NodeTls::end_handshake() {
-  --handshakes_;
-  begin_handshakes();
-}
-
-void NodeTls::begin_handshakes() {
-  for (; !queued_.empty() && handshakes_ < kMaxHandshakes; queued_.pop_front()) {
-    if (queued_.front()()) ++handshakes_;
-  }
 }
 
 }  // namespace kvcluster::kvproxy

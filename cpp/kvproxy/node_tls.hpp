@@ -11,9 +11,7 @@
 #include <asio/io_context.hpp>
 #include <asio/ip/tcp.hpp>
 #include <asio/steady_timer.hpp>
-#include <cstddef>
 #include <cstdint>
-#include <deque>
 #include <functional>
 #include <memory>
 #include <optional>
@@ -35,6 +33,7 @@ class NodeTls {
   void on_readiness(const proxy::CheckResult& result, const asio::ip::tcp::endpoint& http,
                     const std::string& request, std::function<void()> done);
   void verify_again() { due_at_ = {}; }
+  [[nodiscard]] bool offers_streams() const { return offers_streams_; }
 
   // Returns the check for a new client. Returns nullopt and logs the reason if its TLS must pass
   // through.
@@ -46,14 +45,7 @@ class NodeTls {
     return tls_.dial(client_check_, node_.host);
   }
 
-  // A move would otherwise begin more handshakes at once than the node accepts. `begin` runs when
-  // there is room. It returns false if it is obsolete, and otherwise owes a call of
-  // end_handshake().
-  void queue_handshake(std::function<bool()> begin);
-  void end_handshake();
-
  private:
-  void begin_handshakes();
   void advance();
   void conclude(const std::optional<proxy::CheckResult>& answer);
 
@@ -65,8 +57,6 @@ class NodeTls {
   std::string refusal_;       // why TLS with the node has failed
   Instant verified_until_{};  // applies to client_check_
   Instant due_at_{};
-  std::deque<std::function<bool()>> queued_;
-  std::size_t handshakes_ = 0;
 
   // The request with TLS.
   std::optional<RelaySide> side_;

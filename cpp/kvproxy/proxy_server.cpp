@@ -23,7 +23,8 @@ namespace {
 using proxy::NodeIndex;
 
 constexpr Duration kRefusalLogInterval = std::chrono::seconds(10);
-constexpr int kBacklog = 65535;  // The kernel lowers it to net.core.somaxconn.
+constexpr int kMaxEventsPerFlush = 256;  // The input of these events shares one write to the node.
+constexpr int kBacklog = 65535;          // The kernel lowers it to net.core.somaxconn.
 
 Bytes random_id() {
   std::random_device device;
@@ -109,7 +110,8 @@ Status ProxyServer::run() {
   });
   tick();
   while (io_.run_one() > 0) {
-    if (!flush_queue_.empty()) flush_queue_.flush();
+    for (int events = 1; events < kMaxEventsPerFlush && io_.poll_one() > 0;) ++events;
+    flush_queue_.flush();
   }
   log_line("stopping");
   return {};
@@ -135,6 +137,8 @@ void ProxyServer::tick() {
   for (NodeChecker& checker : checkers_) checker.tick();
   proxy_.tick(monotonic_now());
   remove_closed_relays();
+  for (const SharedLink& each : links_) each.link->close_if_unused();
+  std::erase_if(links_, [](const SharedLink& each) { return each.link->is_closed(); });
   accept();
   tick_timer_.expires_after(proxy::kCheckInterval);
   tick_timer_.async_wait([this](const std::error_code&) { tick(); });
@@ -169,6 +173,25 @@ void ProxyServer::admit(asio::ip::tcp::socket client) {
   const proxy::ClientId id = ++counts_.accepted;
   relays_.emplace(id, std::make_shared<Relay>(proxy_, tls_, id, std::move(client)));
   proxy_.on_accepted(id, opened_at, now);
+}
+
+void ProxyServer::connect(proxy::ClientId client, NodeIndex node) {
+  relays_.at(client)->connect(checkers_[node].client_endpoint(), checkers_[node].tls(),
+                              [this, node](const auto& check) { return find_link(node, check); });
+}
+
+std::shared_ptr<NodeLink> ProxyServer::find_link(NodeIndex node,
+                                                 const std::optional<std::string>& client_check) {
+  const Instant now = monotonic_now();
+  for (const auto& [epoch, check, link] : links_) {
+    if (epoch == proxy_.epoch() && check == client_check && link->is_usable(now)) return link;
+  }
+  NodeChecker& checker = checkers_[node];
+  auto link =
+      std::make_shared<NodeLink>(io_, flush_queue_, client_check ? &checker.tls() : nullptr);
+  link->connect(checker.client_endpoint());
+  links_.push_back({proxy_.epoch(), client_check, link});
+  return link;
 }
 
 void ProxyServer::close(proxy::ClientId client) {

@@ -39,16 +39,23 @@ class ProxyServer final : private proxy::Ports {
   [[nodiscard]] Status run();
 
  private:
+  // A new epoch gets new links, because an old one may be delayed by the fault that ended it.
+  struct SharedLink {
+    std::uint64_t epoch = 0;
+    std::optional<std::string> client_check;
+    std::shared_ptr<NodeLink> link;
+  };
+
   [[nodiscard]] Status listen();
   void tick();
   void accept();
   void admit(asio::ip::tcp::socket client);
   void remove_closed_relays();
+  [[nodiscard]] std::shared_ptr<NodeLink> find_link(proxy::NodeIndex node,
+                                                    const std::optional<std::string>& client_check);
   [[nodiscard]] net::HttpResponse serve_status(BytesView path);
 
-  void connect(proxy::ClientId client, proxy::NodeIndex node) override {
-    relays_.at(client)->connect(checkers_[node].client_endpoint(), checkers_[node].tls());
-  }
+  void connect(proxy::ClientId client, proxy::NodeIndex node) override;
   void disconnect(proxy::ClientId client) override { relays_.at(client)->disconnect(); }
   void send_to_node(proxy::ClientId client, BytesView bytes) override {
     relays_.at(client)->send_to_node(bytes);
@@ -71,6 +78,7 @@ class ProxyServer final : private proxy::Ports {
   std::deque<NodeChecker> checkers_;
   std::optional<net::ListeningSocket> listener_;
   std::unique_ptr<net::HttpServer> status_server_;
+  std::vector<SharedLink> links_;
   std::unordered_map<proxy::ClientId, std::shared_ptr<Relay>> relays_;
   std::vector<std::shared_ptr<Relay>> closing_;
   proxy::ConnectionCounts counts_;

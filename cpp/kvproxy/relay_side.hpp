@@ -19,6 +19,7 @@ class RelaySide {
  public:
   // Requires: the socket is non-blocking by the first receive() or send().
   explicit RelaySide(asio::ip::tcp::socket connection) : socket(std::move(connection)) {}
+  explicit RelaySide(const asio::any_io_executor& executor) : socket(executor) {}
 
   // The side is blocked until flush() has finished the handshake. A failure breaks it.
   // Requires: nothing has been sent or received.

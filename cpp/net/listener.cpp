@@ -292,7 +292,8 @@ void Listener::Impl::admit_client(const std::shared_ptr<PendingConnection>& pend
     const BytesView denial = handlers.denial_for(pending->remote);
     if (!denial.empty()) return refuse(pending, "-" + Bytes(denial) + "\r\n");
   }
-  const bool has_room = *clients < options.max_clients && !pending->peer_only;
+  const bool has_room = *clients < options.max_clients && !pending->peer_only &&
+                        !(handlers.is_full && handlers.is_full());
   const auto try_evict = [&] { return handlers.evict_for && handlers.evict_for(pending->remote); };
   if (handlers.client && (has_room || try_evict())) {
     return dispatch(pending, handlers.client, clients);

@@ -89,6 +89,8 @@ struct ListenerOptions {
 struct ListenerHandlers {
   std::function<void(Incoming)> client;
   std::function<void(Incoming)> peer;
+  // Returns true if the limit is reached by clients that this listener has not admitted.
+  std::function<bool()> is_full{};
   // Called when a client connects from `remote` ("10.0.0.7:41234") at the connection limit. Returns
   // true if it closed another connection. If it is unset or returns false, the client is rejected.
   std::function<bool(const std::string& remote)> evict_for{};

@@ -35,6 +35,12 @@ void Proxy::on_accepted(ClientId id, Instant opened_at, Instant now) {
   place(client, now);
 }
 
+void Proxy::on_first_byte(ClientId id, Instant now) {
+  Client& client = clients_.at(id);
+  client.stalled_since = now;
+  detach(client, /*is_node_lost=*/false, now);
+}
+
 bool Proxy::wants_input(ClientId id) const {
   const auto found = clients_.find(id);
   if (found == clients_.end()) return false;

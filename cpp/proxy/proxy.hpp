@@ -25,12 +25,16 @@ namespace kvcluster::proxy {
 
 using ClientId = std::uint64_t;
 
+// Linux repeats a lost connection request after a second.
+inline constexpr Duration kConnectTimeout = std::chrono::seconds(1);
+
 // The sockets of a proxy. No method may call the Proxy.
 class Ports {
  public:
-  // Opens the client's connection to a node, and later calls Proxy::on_connected().
+  // Opens the client's connection to a node, and later calls Proxy::on_connected(). It is a channel
+  // of the epoch's link (wire/link.hpp), or else a socket.
   virtual void connect(ClientId client, NodeIndex node) = 0;
-  // Resets that connection, so that the kernel delivers nothing later. It has no further events.
+  // Resets that connection. It has no further events.
   virtual void disconnect(ClientId client) = 0;
   virtual void send_to_node(ClientId client, BytesView bytes) = 0;
   virtual void send_to_client(ClientId client, BytesView bytes) = 0;
@@ -66,6 +70,8 @@ class Proxy {
   // --- Clients. IDs are never reused.
 
   void on_accepted(ClientId id, Instant opened_at, Instant now);
+  // Connects a silent client again, because its first byte has shown how. Nothing has been read.
+  void on_first_byte(ClientId id, Instant now);
   // Returns true if the client's input should be read.
   [[nodiscard]] bool wants_input(ClientId id) const;
   // Requires: wants_input(). The first input decides whether the connection becomes a stream. It
@@ -84,6 +90,8 @@ class Proxy {
   }
   void on_node_input(ClientId id, BytesView bytes, Instant now);
   void on_node_end(ClientId id, Instant now);
+  // Replaces on_node_end() if the whole link has ended, which is no decision about this client.
+  void on_link_lost(ClientId id, Instant now);
 
   // --- Checks of the nodes.
 
@@ -93,6 +101,8 @@ class Proxy {
   void tick(Instant now);
 
   [[nodiscard]] const NodeChooser& chooser() const { return chooser_; }
+  // All connections that begin in one epoch use the same node.
+  [[nodiscard]] std::uint64_t epoch() const { return epoch_; }
   [[nodiscard]] const Counters& counters() const { return counters_; }
   [[nodiscard]] std::size_t held_bytes() const { return held_bytes_; }
 

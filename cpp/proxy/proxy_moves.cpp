@@ -10,8 +10,6 @@ namespace {
 
 using std::chrono::milliseconds;
 
-// Linux repeats a lost connection request after a second.
-constexpr Duration kConnectTimeout = milliseconds(1000);
 // A stopping node waits for its replies for at most a second after it has stopped reading. A stream
 // loses nothing but time by leaving sooner.
 constexpr Duration kPlainGrace = milliseconds(3000);
@@ -70,6 +68,13 @@ void Proxy::on_node_end(ClientId id, Instant now) {
   client.run_id = offer->run_id;
   cut_.insert(id);
   ports_.check(client.node);
+}
+
+void Proxy::on_link_lost(ClientId id, Instant now) {
+  Client& client = clients_.at(id);
+  if (client.mode == Mode::kPlain) return on_node_end(id, now);
+  detach(client, /*is_node_lost=*/client.stream.has_frame(), now);
+  move_if_due(now);
 }
 
 void Proxy::on_readiness(NodeIndex node, CheckResult result, Instant now) {

@@ -167,10 +167,11 @@ Status Driver::listen() {
   handlers.client = [this](net::Incoming incoming) {
     accept_client(std::move(incoming), flush_queue_, options_.client_limits, clients_);
   };
+  handlers.is_full = [this] { return clients_.is_full(); };
   handlers.evict_for = [this](const std::string& remote) {
     return clients_.evict_for(net::source_address(remote));
   };
-  handlers.denial_for = [this](const std::string& remote) {
+  handlers.denial_for = clients_.denial_for = [this](const std::string& remote) {
     if (!options_.protected_mode || !clients_.access().allows_anonymous()) return BytesView();
     const auto endpoint = parse_endpoint(remote);
     return endpoint && net::is_loopback(endpoint->host) ? BytesView() : kProtectedModeError;

@@ -15,6 +15,7 @@ kv_fuzz(rdb_file DEPENDS kv)
 kv_fuzz(frontend DEPENDS frontend)
 kv_fuzz(moves DEPENDS frontend proxy)
 kv_fuzz(proxy DEPENDS proxy)
+kv_fuzz(link DEPENDS wire)
 kv_fuzz(http DEPENDS server)
 
 # Generates the seed corpus. Usage: fuzz_seeds <directory>

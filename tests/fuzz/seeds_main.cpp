@@ -11,6 +11,7 @@
 #include "kv/commands/encode_request.hpp"
 #include "kv/state/proxy_epochs.hpp"
 #include "storage/snapshot/snapshot_format.hpp"
+#include "wire/link.hpp"
 #include "wire/peer_frame.hpp"
 #include "wire/peer_hello.hpp"
 #include "wire/random_peer_message.hpp"
@@ -110,6 +111,11 @@ void add_stream_seeds(SeedWriter& seeds) {
   wire::encode({.kind = wire::FrameKind::kMove, .place = {2, 4, Index{}}}, frames);
   wire::encode({.place = {8, 8, Index(4), false, true, "\1\1"}, .is_waiting = true}, frames);
   seeds.put("proxy", "\1\3", frames);
+  Bytes messages;
+  using enum wire::LinkMessage;
+  for (const auto kind : {kOpen, kWindow, kProbe, kEcho, kEnd, kReset, kData})
+    wire::encode(kind, 2, frames.size(), messages);
+  seeds.put("link", "\3", messages + frames);
   seeds.put("proxy", "\2", "HTTP/1.1 503 No\r\nKvcluster-Streams: 1 ab -7 9\r\n\r\nno leader\n");
 }
 

@@ -5,6 +5,7 @@
 #include <tuple>
 
 #include "frontend/clients/clients.hpp"
+#include "kv/error_line.hpp"
 
 namespace kvcluster::frontend {
 namespace {
@@ -17,6 +18,15 @@ constexpr std::size_t kUnauthenticatedShare = 4;
 void Clients::close_at_limit(ConnectedClient& client, LimitKind limit, BytesView detail) {
   parts_.stats.limit_hits.add(client.connection.client().hit(limit, detail));
   close(client);
+}
+
+bool Clients::close_unused_links() {
+  bool has_closed = false;
+  for (auto& [id, link] : links_) {
+    has_closed |= link.is_unused();
+    if (link.is_unused()) link.close();
+  }
+  return has_closed;
 }
 
 // One authenticated client may exceed the shared client memory limit by up to
@@ -44,6 +54,7 @@ bool Clients::is_over_memory_limit() {
 void Clients::evict_largest() {
   const std::size_t limit = parts_.view.options().budget().client_bytes;
   while (!clients_.empty() && is_over_memory_limit()) {
+    if (close_unused_links()) continue;
     std::size_t unauthenticated_bytes = 0;
     for (const auto& [id, client] : clients_) {
       if (!client->authenticated) unauthenticated_bytes += client->memory_bytes();
@@ -86,8 +97,16 @@ ConnectedClient* Clients::oldest_unauthenticated() {
   return nullptr;
 }
 
+std::optional<Bytes> Clients::refusal_for(const std::string& remote, const std::string& source) {
+  if (drain_) return Bytes();
+  BytesView error = denial_for(remote);
+  if (error.empty() && is_full() && !evict_for(source)) error = kv::kTooManyClients;
+  return error.empty() ? std::nullopt : std::optional(fmt::format("-{}\r\n", error));
+}
+
 // Evicts an unauthenticated client, or one whose address has more connections than `address`.
 bool Clients::evict_for(const std::string& address) {
+  if (!is_full() && close_unused_links()) return true;
   if (ConnectedClient* const oldest = oldest_unauthenticated()) {
     close_at_limit(*oldest, LimitKind::kConnectionShare,
                    "closed the client to admit one from " + address);

@@ -38,6 +38,10 @@ Clients::Clients(NodeView& view, node::EventLog& log, ClientIds ids)
   };
 }
 
+Clients::~Clients() {
+  for (auto& [id, link] : links_) link.abandon();
+}
+
 // --- sockets ---
 
 std::uint64_t Clients::accept(std::unique_ptr<Socket> socket) {
@@ -58,7 +62,14 @@ std::uint64_t Clients::accept(std::unique_ptr<Socket> socket) {
 std::size_t Clients::on_input(std::uint64_t id, BytesView bytes) {
   outages_.check_for_recovery();
   ConnectedClient* const found = find(id);
-  if (found == nullptr) return 0;
+  const bool opens_link = found != nullptr && found->last_used == 0 &&
+                          !found->socket->is_channel() &&
+                          bytes.starts_with(static_cast<char>(wire::LinkMessage::kOpen));
+  if (opens_link) become_link(*found);
+  if (found == nullptr || opens_link) {
+    if (const auto link = links_.find(id); link != links_.end()) link->second.on_input(bytes);
+    return bytes.size();
+  }
   ConnectedClient& client = *found;
   client.last_used = ++lru_clock_;
   client.socket->schedule_flush();
@@ -83,6 +94,7 @@ std::size_t Clients::on_input(std::uint64_t id, BytesView bytes) {
 
 // A half-closed connection still receives its pending replies.
 bool Clients::on_end_of_input(std::uint64_t id) {
+  if (links_.contains(id)) return false;
   ConnectedClient& client = *find(id);
   client.connection.close(CloseReason::kHangUp);
   if (client.connection.queue().empty() && client.connection.queue().output_bytes() == 0)
@@ -91,7 +103,15 @@ bool Clients::on_end_of_input(std::uint64_t id) {
   return true;
 }
 
-void Clients::on_drained(std::uint64_t id) { after_progress(*find(id)); }
+void Clients::on_drained(std::uint64_t id) {
+  ConnectedClient* const client = find(id);
+  client == nullptr ? links_.at(id).on_drained() : after_progress(*client);
+}
+
+void Clients::on_closed(std::uint64_t id) {
+  ConnectedClient* const client = find(id);
+  client == nullptr ? links_.at(id).close() : close(*client);
+}
 
 bool Clients::is_waiting(std::uint64_t id) {
   const Connection& connection = find(id)->connection;
@@ -159,6 +179,30 @@ void Clients::close_killed() {
   }
 }
 
+// --- the links of proxies ---
+
+// Its socket keeps the connection's ID.
+void Clients::become_link(ConnectedClient& client) {
+  const std::uint64_t id = client.connection.client().id;
+  const Instant opened_at = client.last_input_at;
+  links_.try_emplace(id, *this, static_cast<ClientHost&>(*this), std::move(client.socket),
+                     opened_at);
+  by_address_.remove(id, client.address);
+  by_id_.erase(id);
+  clients_.erase(id);
+  --parts_.stats.counters.connections_open;
+}
+
+void Clients::poll_links(Instant now) {
+  const bool is_check_due = now >= next_link_check_;
+  if (is_check_due) next_link_check_ = now + ProxyLink::kCheckInterval;
+  for (auto& [id, link] : links_) {
+    if (is_check_due) link.check(now);
+    link.poll();
+  }
+  std::erase_if(links_, [](const auto& each) { return each.second.is_finished(); });
+}
+
 // --- the event loop ---
 
 std::vector<replica::Outgoing> Clients::poll(Instant now) {
@@ -172,6 +216,7 @@ std::vector<replica::Outgoing> Clients::poll(Instant now) {
   resume_paused(now);
   outages_.poll(now);
   waiting_.poll(now);
+  poll_links(now);
   parts_.pops.poll(now);
   passwords_.poll(now);
   arguments_.poll(now);
@@ -186,9 +231,11 @@ std::vector<replica::Outgoing> Clients::poll(Instant now) {
 
 Instant Clients::next_poll() const {
   if (!closed_since_poll_.empty() || !closed_before_poll_.empty()) return Instant{};
-  return std::min({next_handshake_check_, waiting_.next_poll(), parts_.pops.next_poll(),
-                   parts_.presence.next_poll(), rdb_transfers_.next_poll(), passwords_.next_poll(),
-                   arguments_.next_poll(),
+  if (std::ranges::any_of(links_, [](const auto& each) { return each.second.needs_poll(); }))
+    return Instant{};
+  return std::min({links_.empty() ? Instant::max() : next_link_check_, next_handshake_check_,
+                   waiting_.next_poll(), parts_.pops.next_poll(), parts_.presence.next_poll(),
+                   rdb_transfers_.next_poll(), passwords_.next_poll(), arguments_.next_poll(),
                    paused_.empty() ? Instant::max() : paused_.begin()->first});
 }
 

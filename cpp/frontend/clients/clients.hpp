@@ -28,6 +28,7 @@
 #include "frontend/clients/client_log.hpp"
 #include "frontend/clients/connections_by_address.hpp"
 #include "frontend/clients/outage_handler.hpp"
+#include "frontend/clients/proxy_link.hpp"
 #include "frontend/clients/rdb_transfers.hpp"
 #include "frontend/clients/subscribers.hpp"
 #include "frontend/clients/waiting_clients.hpp"
@@ -40,6 +41,7 @@ class Clients final : public node::Clients, ClientHost {
  public:
   // Requires: the arguments outlive this object, and view.options() is already initialized.
   Clients(NodeView& view, node::EventLog& log, ClientIds ids = {});
+  ~Clients();
   Clients(const Clients&) = delete;
   Clients& operator=(const Clients&) = delete;
 
@@ -50,6 +52,12 @@ class Clients final : public node::Clients, ClientHost {
   // Tries to make room for a client whose Socket::source() is `address`, by evicting another
   // client. Returns false if the new client must be rejected.
   [[nodiscard]] bool evict_for(const std::string& address);
+  [[nodiscard]] bool is_full() const {
+    return clients_.size() >= view_.options().client_limits.max_connections;
+  }
+  // Admits a stream of a ProxyLink, or returns the last output for it.
+  [[nodiscard]] std::optional<Bytes> refusal_for(const std::string& remote,
+                                                 const std::string& source);
   // Receives all unconsumed input, and returns the number of bytes consumed.
   [[nodiscard]] std::size_t on_input(std::uint64_t id, BytesView bytes);
   // Called when the client has hung up and no input awaits another on_input().
@@ -57,7 +65,7 @@ class Clients final : public node::Clients, ClientHost {
   [[nodiscard]] bool on_end_of_input(std::uint64_t id);
   // Called when all output has been sent or discarded while the flow is not kReading.
   void on_drained(std::uint64_t id);
-  void on_closed(std::uint64_t id) { close(*find(id)); }
+  void on_closed(std::uint64_t id);
   // Returns true if the client is waiting for a reply, messages or key changes.
   [[nodiscard]] bool is_waiting(std::uint64_t id);
 
@@ -108,6 +116,8 @@ class Clients final : public node::Clients, ClientHost {
 
   // Called once, when a stopping node must no longer accept connections.
   std::function<void()> on_stop_accepting = [] {};
+  // Returns the error with which to reject a client at this host:port, or "" to admit it.
+  std::function<BytesView(const std::string&)> denial_for = [](auto&) { return BytesView(); };
 
  private:
   // How often unauthenticated connections are checked for the handshake timeout.
@@ -134,10 +144,14 @@ class Clients final : public node::Clients, ClientHost {
   void close(ConnectedClient& client) override;
 
   void close_killed();
+  void become_link(ConnectedClient& client);
+  void poll_links(Instant now);
   void resume_paused(Instant now);
 
   // client_eviction.cpp
   void close_at_limit(ConnectedClient& client, LimitKind limit, BytesView detail);
+  // Returns false if there are none.
+  bool close_unused_links();
   [[nodiscard]] bool is_over_memory_limit();
   void evict_largest();
   void evict_to_fit(std::uint64_t id, const kv::Reply& reply);
@@ -157,6 +171,7 @@ class Clients final : public node::Clients, ClientHost {
   OutageHandler outages_{*this, parts_, subscribers_, log_};
 
   // Ordered, so that the simulator is deterministic.
+  std::map<std::uint64_t, ProxyLink> links_;
   std::map<std::uint64_t, std::unique_ptr<ConnectedClient>> clients_;
   absl::flat_hash_map<std::uint64_t, ConnectedClient*> by_id_;  // a faster index of clients_
   ConnectionsByAddress by_address_;
@@ -164,6 +179,7 @@ class Clients final : public node::Clients, ClientHost {
   std::uint64_t lru_clock_ = 0;
   std::uint64_t oversized_client_ = 0;          // caches the search in is_over_memory_limit()
   std::vector<std::uint64_t> unauthenticated_;  // oldest first; may contain outdated IDs
+  Instant next_link_check_{};
   Instant next_handshake_check_ = Instant::max();
   std::set<std::pair<Instant, std::uint64_t>> paused_;  // by the time at which they resume
   // The batch may still contain requests of a closed connection, so the node learns of the close

@@ -31,6 +31,11 @@ bool has_abandoned_input(const NodeView& view, const ConnectedClient& client,
 
 }  // namespace
 
+bool may_be_retransmitted(const replica::ServiceState& service, Instant last_input, Instant now) {
+  return now - last_input >= service.limits.max_contact_gap &&
+         service.may_have_been_cut_off(std::max(last_input, now - kMaxRetransmissionTimeout), now);
+}
+
 void OutageHandler::for_each_client(absl::FunctionRef<void(ConnectedClient&)> action) {
   std::vector<std::uint64_t> ids;
   for (const auto& [id, state] : parts_.registry.all()) ids.push_back(id);
@@ -150,12 +155,9 @@ void OutageHandler::await_hang_up(ConnectedClient& client) {
   if (mutated(Mutant::kUnreadInputRuns)) {
     if (client.socket->has_hung_up()) return;
   }
-  const replica::ServiceState& service = view_.service();
   const Instant now = view_.now();
-  const Instant last_input = std::exchange(client.last_input_at, now);
   const bool may_be_old =
-      now - last_input >= service.limits.max_contact_gap &&
-      service.may_have_been_cut_off(std::max(last_input, now - kMaxRetransmissionTimeout), now);
+      may_be_retransmitted(view_.service(), std::exchange(client.last_input_at, now), now);
   if (may_be_old && client.socket->acknowledge_input() > Duration::zero()) {
     client.connection.pause_at_next_write([this, &client] {
       const Duration wait = 2 * client.socket->acknowledge_input() + kHangUpMargin;

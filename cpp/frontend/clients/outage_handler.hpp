@@ -27,6 +27,10 @@
 
 namespace kvcluster::frontend {
 
+// Returns true if a fault may have delayed the input that a connection receives at `now`.
+[[nodiscard]] bool may_be_retransmitted(const replica::ServiceState& service, Instant last_input,
+                                        Instant now);
+
 class OutageHandler {
  public:
   // The arguments must outlive this object.

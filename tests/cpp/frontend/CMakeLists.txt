@@ -49,5 +49,6 @@ kv_test(proxied
     clients_fixture.cpp
     proxied/closing_test.cpp
     proxied/commands_in_flight_test.cpp
+    proxied/proxy_link_test.cpp
     proxied/stream_state_test.cpp
   DEPENDS frontend proxy fmt::fmt)

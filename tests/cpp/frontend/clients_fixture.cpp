@@ -99,7 +99,7 @@ TestClient& ClientsTest::accept_queued(Duration age, bool has_hung_up) {
 }
 
 TestClient& ClientsTest::accept(TestClient& client) {
-  client.id = all_clients.size();
+  client.id = clients.parts().stats.counters.connections_accepted + 1;
   EXPECT_EQ(clients.accept(std::make_unique<TestSocket>(client, clients.memory_total())),
             client.id);
   return client;

@@ -158,6 +158,20 @@ TEST_F(ProxyTest, CloseByALivingNodeIsFinalAndMovesNoOtherStream) {
   EXPECT_EQ(proxy.counters().closed, 0U);
 }
 
+TEST_F(ProxyTest, StreamsSurviveTheLossOfTheirLinkToALivingNode) {
+  Peer& busy = open("b");
+  Peer& idle = open();
+  const std::uint64_t epoch = proxy.epoch();
+  run();
+  proxy.on_link_lost(busy.id, now);
+  run();
+  for (const Peer* peer : {&busy, &idle}) {
+    EXPECT_EQ(peer->node, 0);
+    EXPECT_GT(hello_in(peer->to_node).epoch, epoch);
+  }
+  EXPECT_EQ(proxy.counters().closed, 0U);
+}
+
 TEST_F(ProxyTest, CloseByANodeThatHasRestartedIsNotFinal) {
   Peer& peer = open("b");
   const std::uint64_t epoch = hello_in(peer.to_node).epoch;

@@ -169,3 +169,19 @@ def test_long_pipeline_continues_after_a_kill(cluster: LocalCluster, connect: Co
     assert connection.read_response() == 1
     cluster.kill(cluster.proxy().node())
     assert [connection.read_response() for _ in range(count - 1)] == list(range(2, count + 1))
+
+
+def test_clients_share_one_connection_to_the_node(cluster: LocalCluster, connect: Connect) -> None:
+    assert call(connect(), "PING") == b"PONG"
+    descriptors = Path(f"/proc/{cluster.proxy().pid}/fd")
+    before = len(list(descriptors.iterdir()))
+    assert [call(connect(), "INCR n") for _ in range(50)] == list(range(1, 51))
+    assert len(list(descriptors.iterdir())) < before + 75
+
+
+def test_client_that_does_not_read_stops_no_other(cluster: LocalCluster, connect: Connect) -> None:
+    slow, other, count = connect(), connect(), 30
+    assert call(other, "SETRANGE large 999999 x") == 1_000_000
+    slow.send_packed_command(slow.pack_commands([("GET", "large")] * count))
+    assert [call(other, "INCR n") for _ in range(100)] == list(range(1, 101))
+    assert [len(slow.read_response()) for _ in range(count)] == [1_000_000] * count

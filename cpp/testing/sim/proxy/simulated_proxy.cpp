@@ -3,6 +3,7 @@
 #include <numeric>
 #include <utility>
 
+#include "base/check.hpp"
 #include "frontend/proxied/proxied_stream.hpp"
 #include "frontend/reports/status_json.hpp"
 #include "kv/codec/request_format.hpp"
@@ -20,9 +21,15 @@ SimulatedProxy::SimulatedProxy(World& world, const Hosts& hosts, std::uint8_t no
       link_(link),
       random_(random),
       order_(nodes),
-      links_(nodes),
+      routes_(nodes),
       proxy_(make_options(), *this, now()) {
   soon([this] { tick(); });
+}
+
+// A client may keep its connection for longer.
+SimulatedProxy::~SimulatedProxy() {
+  for (const auto& link : links_) link->is_closed = true;
+  for (const auto& [id, connection] : connections_) connection->channel_.reset();
 }
 
 proxy::Proxy::Options SimulatedProxy::make_options() {
@@ -50,8 +57,9 @@ void SimulatedProxy::log(std::string_view line) {
 
 void SimulatedProxy::tick() {
   if (is_stopped_) return;
-  for (NodeIndex node = 0; node < links_.size(); ++node) start_check(node);
+  for (NodeIndex node = 0; node < routes_.size(); ++node) start_check(node);
   proxy_.tick(now());
+  close_unused_links();
   world_.scheduler.call_at(now() + proxy::kCheckInterval, 0, [this] { tick(); });
 }
 
@@ -64,12 +72,12 @@ Outcome SimulatedProxy::try_port(NodeIndex node) const {
 }
 
 void SimulatedProxy::check(NodeIndex node) {
-  links_[node].must_check_again = links_[node].is_checking;
+  routes_[node].must_check_again = routes_[node].is_checking;
   start_check(node);
 }
 
 void SimulatedProxy::start_check(NodeIndex node) {
-  if (std::exchange(links_[node].is_checking, true)) return;
+  if (std::exchange(routes_[node].is_checking, true)) return;
   soon([this, node, started_at = now()] { finish_check(node, started_at); });
 }
 
@@ -88,17 +96,17 @@ void SimulatedProxy::finish_check(NodeIndex node, Instant started_at) {
     return world_.scheduler.call_at(now() + proxy::kCheckTimeout / 4, 0,
                                     [this, node, started_at] { finish_check(node, started_at); });
   }
-  links_[node].is_checking = false;
+  routes_[node].is_checking = false;
   proxy_.on_client_port(node, {port, "no answer", started_at}, now());
   proxy_.on_readiness(node, std::move(readiness), now());
-  if (std::exchange(links_[node].must_check_again, false)) start_check(node);
+  if (std::exchange(routes_[node].must_check_again, false)) start_check(node);
 }
 
 // --- connections to the nodes ---
 
 // An action at the moment of the recovery stays behind the delayed ones.
 void SimulatedProxy::over_link(NodeIndex node, std::function<void()> action) {
-  NodeLink& link = links_[node];
+  Route& link = routes_[node];
   if (link.delayed == 0 && !is_down(node)) return action();
   ++link.delayed;
   world_.scheduler.call_at(link.down_until, 0, [&link, delayed = std::move(action)] {
@@ -107,20 +115,25 @@ void SimulatedProxy::over_link(NodeIndex node, std::function<void()> action) {
   });
 }
 
+// A stream joins an existing link even if that has failed, which the proxy cannot know.
 void SimulatedProxy::connect(ClientId client, NodeIndex node) {
   const std::shared_ptr<Connection> connection = connections_.at(client);
   soon([this, connection, node, attempt = ++connection->attempts_] {
-    const Outcome outcome = try_port(node);
+    const bool has_link =
+        !links_.empty() && !links_.back()->is_closed && links_.back()->epoch == proxy_.epoch();
+    const Outcome outcome = has_link ? Outcome::kPassed : try_port(node);
     if (connection->attempts_ != attempt || outcome == Outcome::kUnreachable) return;
+    if (outcome == Outcome::kPassed && !has_link) {
+      const auto link = links_.emplace_back(std::make_shared<SharedLink>(*this, node));
+      link->node = std::make_shared<ClientStream>(
+          world_, host_of(node), link_, Random(random_.next()), [this, weak = std::weak_ptr(link)] {
+            if (const auto owner = weak.lock()) on_readable(*owner);
+          });
+    }
     if (outcome == Outcome::kPassed) {
       connection->attached_at_ = now();
-      connection->node_index_ = node;
-      connection->node_ =
-          std::make_shared<ClientStream>(world_, host_of(node), link_, Random(random_.next()),
-                                         [this, attempt, weak = std::weak_ptr(connection)] {
-                                           if (const auto owner = weak.lock())
-                                             on_readable(owner, attempt);
-                                         });
+      connection->link_ = links_.back();
+      connection->channel_ = std::make_unique<Channel>(*this, *links_.back(), connection->id_);
     }
     proxy_.on_connected(connection->id_, {outcome, "refused", now()}, now());
     read_client(*connection);
@@ -130,14 +143,23 @@ void SimulatedProxy::connect(ClientId client, NodeIndex node) {
 void SimulatedProxy::disconnect(ClientId client) {
   Connection& connection = *connections_.at(client);
   ++connection.attempts_;
-  if (!connection.node_) return;
-  over_link(connection.node_index_, [node = std::exchange(connection.node_, nullptr)] {
-    if (!node->has_ended()) node->hang_up();
+  connection.channel_.reset();
+  connection.link_.reset();
+}
+
+void SimulatedProxy::close_unused_links() {
+  std::erase_if(links_, [this](const std::shared_ptr<SharedLink>& link) {
+    if (link->size() > 0) return false;
+    link->is_closed = true;
+    over_link(link->node_index, [node = link->node] {
+      if (!node->has_ended()) node->hang_up();
+    });
+    return true;
   });
 }
 
 bool SimulatedProxy::maybe_fail_link(NodeIndex node) {
-  NodeLink& link = links_[node];
+  Route& link = routes_[node];
   if (is_down(node) || link.delayed > 0 ||
       !random_.chance(world_.profile.proxy_link_fault_permille, 1000))
     return false;
@@ -148,29 +170,50 @@ bool SimulatedProxy::maybe_fail_link(NodeIndex node) {
 void SimulatedProxy::send_to_node(ClientId client, BytesView bytes) {
   Connection& connection = *connections_.at(client);
   connection.sent_at_ = now();
-  over_link(connection.node_index_, [node = connection.node_, copy = Bytes(bytes)] {
-    if (!node->has_ended()) node->write(copy);
-  });
-  if (!maybe_fail_link(connection.node_index_) || random_.chance(1, 2)) return;
-  connection.node_->hang_up();  // as by a firewall, whose reset reaches the proxy only later
-  soon([this, self = connection.shared_from_this(), attempt = connection.attempts_] {
-    on_readable(self, attempt);
+  connection.channel_->send(bytes);
+}
+
+void SimulatedProxy::SharedLink::on_output() {
+  if (is_closed || std::exchange(is_flush_due, true)) return;
+  proxy_.soon([self = shared_from_this()] { self->proxy_.flush(*self); });
+}
+
+void SimulatedProxy::flush(SharedLink& link) {
+  link.is_flush_due = false;
+  if (link.is_closed) return;
+  for (Bytes batch; !(batch = link.take_batch()).empty();) {
+    over_link(link.node_index, [node = link.node, batch] {
+      if (!node->has_ended()) node->write(batch);
+    });
+  }
+  const bool is_reset = maybe_fail_link(link.node_index) && random_.chance(1, 2);
+  if (is_reset) link.node->hang_up();  // as by a firewall, whose reset reaches the proxy only later
+  if (link.node->has_ended()) on_readable(link);
+}
+
+void SimulatedProxy::on_readable(SharedLink& link) {
+  over_link(link.node_index, [this, self = link.shared_from_this()] {
+    if (self->is_closed) return;
+    Bytes& received = self->node->received();
+    const bool is_cut = !received.empty() && maybe_fail_link(self->node_index);
+    const Bytes bytes = received.substr(0, is_cut ? random_.below(received.size()) : Bytes::npos);
+    received.erase(0, bytes.size());
+    KV_CHECK(self->receive(bytes).has_value(), "a node has sent a malformed message on a link");
+    if (is_cut) return soon([this, self] { on_readable(*self); });
+    if (!self->node->has_ended()) return;
+    self->is_closed = true;
+    self->reset_channels();
   });
 }
 
-void SimulatedProxy::on_readable(const std::shared_ptr<Connection>& connection,
-                                 std::uint64_t attempt) {
-  over_link(connection->node_index_, [this, connection, attempt] {
-    if (connection->attempts_ != attempt) return;
-    const std::shared_ptr<ClientStream> node = connection->node_;
-    Bytes& received = node->received();
-    const bool is_cut = !received.empty() && maybe_fail_link(connection->node_index_);
-    const Bytes bytes = received.substr(0, is_cut ? random_.below(received.size()) : Bytes::npos);
-    received.erase(0, bytes.size());
-    if (!bytes.empty()) proxy_.on_node_input(connection->id_, bytes, now());
-    if (is_cut) return soon([this, connection, attempt] { on_readable(connection, attempt); });
-    if (connection->node_ == node && node->has_ended()) proxy_.on_node_end(connection->id_, now());
-  });
+void SimulatedProxy::Channel::on_data(BytesView bytes) {
+  acknowledge();
+  proxy_.proxy_.on_node_input(client_, bytes, proxy_.now());
+}
+
+void SimulatedProxy::Channel::on_end() {
+  shared_.is_closed ? proxy_.proxy_.on_link_lost(client_, proxy_.now())
+                    : proxy_.proxy_.on_node_end(client_, proxy_.now());
 }
 
 // --- clients ---
@@ -189,9 +232,7 @@ void SimulatedProxy::read_client(Connection& connection) {
                            /*is_encrypted=*/false, now());
   }
   if (!connection.has_hung_up_ || std::exchange(connection.is_hang_up_read_, true)) return;
-  over_link(connection.node_index_, [node = connection.node_] {
-    if (!node->has_ended()) node->shut_down();
-  });
+  connection.channel_->end_output();
   proxy_.on_client_end(connection.id_, /*is_reset=*/random_.chance(1, 2));
 }
 

@@ -15,6 +15,7 @@
 
 #include "proxy/proxy.hpp"
 #include "testing/sim/resp/resp_client.hpp"
+#include "wire/link.hpp"
 
 namespace kvcluster::sim {
 
@@ -24,6 +25,9 @@ class SimulatedProxy final : proxy::Ports {
 
   // Uses the first `nodes` hosts.
   SimulatedProxy(World& world, const Hosts& hosts, std::uint8_t nodes, Link link, Random random);
+  ~SimulatedProxy();
+  SimulatedProxy(const SimulatedProxy&) = delete;
+  SimulatedProxy& operator=(const SimulatedProxy&) = delete;
 
   [[nodiscard]] std::shared_ptr<Connection> open(std::function<void()> on_change);
   [[nodiscard]] const proxy::Proxy& decisions() const { return proxy_; }
@@ -36,7 +40,9 @@ class SimulatedProxy final : proxy::Ports {
   void stop() { is_stopped_ = true; }
 
  private:
-  struct NodeLink {
+  class SharedLink;
+  class Channel;
+  struct Route {
     bool is_checking = false;
     bool must_check_again = false;
     Instant down_until{};
@@ -50,7 +56,7 @@ class SimulatedProxy final : proxy::Ports {
   void soon(std::function<void()> action);
   void tick();
   [[nodiscard]] bool is_down(proxy::NodeIndex node) const {
-    return now() < links_[node].down_until;
+    return now() < routes_[node].down_until;
   }
   [[nodiscard]] bool maybe_fail_link(proxy::NodeIndex node);
   // Runs `action` now, or when the link has recovered.
@@ -59,7 +65,9 @@ class SimulatedProxy final : proxy::Ports {
   void start_check(proxy::NodeIndex node);
   void finish_check(proxy::NodeIndex node, Instant started_at);
   void read_client(Connection& connection);
-  void on_readable(const std::shared_ptr<Connection>& connection, std::uint64_t attempt);
+  void flush(SharedLink& link);
+  void on_readable(SharedLink& link);
+  void close_unused_links();
 
   void connect(proxy::ClientId client, proxy::NodeIndex node) override;
   void disconnect(proxy::ClientId client) override;
@@ -75,11 +83,45 @@ class SimulatedProxy final : proxy::Ports {
   Link link_;
   Random random_;
   std::vector<std::uint8_t> order_;  // the IDs of the nodes, as the proxy prefers them
-  std::vector<NodeLink> links_;
+  std::vector<Route> routes_;
   proxy::Proxy proxy_;
+  std::vector<std::shared_ptr<SharedLink>> links_;  // the newest one is last
   std::map<proxy::ClientId, std::shared_ptr<Connection>> connections_;
   proxy::ClientId last_id_ = 0;
   bool is_stopped_ = false;
+};
+
+class SimulatedProxy::SharedLink final : public wire::Link,
+                                         public std::enable_shared_from_this<SharedLink> {
+ public:
+  SharedLink(SimulatedProxy& proxy, proxy::NodeIndex index)
+      : node_index(index), epoch(proxy.proxy_.epoch()), proxy_(proxy) {}
+
+  const proxy::NodeIndex node_index;
+  const std::uint64_t epoch;
+  std::shared_ptr<ClientStream> node;
+  bool is_flush_due = false;
+  bool is_closed = false;
+
+ private:
+  void on_output() override;
+
+  SimulatedProxy& proxy_;
+};
+
+class SimulatedProxy::Channel final : public wire::Link::Channel {
+ public:
+  Channel(SimulatedProxy& proxy, SharedLink& link, proxy::ClientId client)
+      : wire::Link::Channel(link), proxy_(proxy), shared_(link), client_(client) {}
+
+ private:
+  void on_data(BytesView bytes) override;
+  void on_end() override;
+  void on_flushed() override {}
+
+  SimulatedProxy& proxy_;
+  SharedLink& shared_;
+  proxy::ClientId client_;
 };
 
 class SimulatedProxy::Connection final : public ClientEnd,
@@ -97,8 +139,8 @@ class SimulatedProxy::Connection final : public ClientEnd,
   [[nodiscard]] Instant attached_at() const { return attached_at_; }
   // The time at which the proxy last sent something to a node.
   [[nodiscard]] Instant sent_at() const { return sent_at_; }
-  // The node's end of that connection, if it still exists.
-  [[nodiscard]] const std::shared_ptr<ClientStream>& node() const { return node_; }
+  // The node's end of its link, or nullptr.
+  [[nodiscard]] const ClientStream* node() const { return link_ ? link_->node.get() : nullptr; }
 
  private:
   friend class SimulatedProxy;
@@ -109,8 +151,8 @@ class SimulatedProxy::Connection final : public ClientEnd,
   std::function<void()> on_change_;
   Bytes unread_;  // by the proxy
   Bytes received_;
-  std::shared_ptr<ClientStream> node_;
-  proxy::NodeIndex node_index_ = 0;
+  std::shared_ptr<SharedLink> link_;
+  std::unique_ptr<Channel> channel_;
   std::uint64_t attempts_ = 0;
   Instant attached_at_{};
   Instant sent_at_{};

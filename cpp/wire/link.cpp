@@ -1,0 +1,190 @@
+#include "wire/link.hpp"
+
+#include <algorithm>
+#include <utility>
+
+#include "base/codec.hpp"
+
+namespace kvcluster::wire {
+
+void encode(LinkMessage kind, std::uint64_t channel, std::size_t size, Bytes& out) {
+  append_at_most(out, Link::kHeaderBytes, [&](auto encoder) {
+    encoder.u8(std::to_underlying(kind));
+    encoder.u64(channel);
+    encoder.u32(static_cast<std::uint32_t>(size));
+  });
+}
+
+// --- a channel ---
+
+Link::Channel::Channel(Link& link) : Channel(link, ++link.last_id_, nullptr) {
+  link_.queue(LinkMessage::kOpen, id_);
+}
+
+Link::Channel::Channel(Link& link, std::uint64_t id, MemoryShare::Total total)
+    : link_(link), id_(id), output_(std::move(total)) {
+  link_.channels_.emplace(id_, this);
+}
+
+Link::Channel::~Channel() {
+  link_.channels_.erase(id_);
+  if (!output_.is_closed()) link_.queue(LinkMessage::kReset, id_);
+}
+
+void Link::Channel::send(BytesView bytes) {
+  if (output_.is_closed()) return;
+  if (output_.size() == 0 && !link_.has_backlog() && bytes.size() <= std::min(credit_, kBatchBytes))
+    return link_.queue_data(*this, bytes);
+  output_.tail() += bytes;
+  schedule_flush();
+}
+
+void Link::Channel::schedule_flush() {
+  if (std::exchange(is_scheduled_, true)) return;
+  link_.scheduled_.push_back(id_);
+  link_.on_output();
+}
+
+void Link::Channel::end_output() {
+  must_end_ = output_.size() > 0;
+  if (!must_end_) link_.queue(LinkMessage::kEnd, id_);
+}
+
+void Link::Channel::acknowledge() {
+  if (unacknowledged_ >= kWindowBytes / 4)
+    link_.queue(LinkMessage::kWindow, id_, std::exchange(unacknowledged_, 0));
+}
+
+// --- input ---
+
+Status Link::receive(BytesView bytes) {
+  while (!bytes.empty()) {
+    const BytesView part =
+        bytes.substr(0, data_bytes_ > 0 ? data_bytes_ : kHeaderBytes - header_.size());
+    bytes.remove_prefix(part.size());
+    if (data_bytes_ > 0) {
+      data_bytes_ -= part.size();
+      Channel* const channel = find(data_channel_);
+      if (channel == nullptr) continue;
+      channel->unacknowledged_ += part.size();
+      if (channel->unacknowledged_ > kWindowBytes)
+        return fail(ErrorCode::kCorruption, "a channel has exceeded its window");
+      channel->on_data(part);
+    } else if (part.size() == kHeaderBytes) {
+      KV_TRY(dispatch(part));
+    } else if (header_.append(part).size() == kHeaderBytes) {
+      KV_TRY(dispatch(std::exchange(header_, {})));
+    }
+  }
+  return {};
+}
+
+// A message may cross the reset of its channel, and is then ignored.
+Status Link::dispatch(BytesView header) {
+  Decoder in(header);
+  const LinkMessage kind{in.u8()};
+  const std::uint64_t id = in.u64();
+  const std::size_t size = in.u32();
+  if (kind == LinkMessage::kData) {
+    data_channel_ = id;
+    data_bytes_ = size;
+    return {};
+  }
+  Channel* const channel = find(id);
+  if (kind == LinkMessage::kOpen && id > last_id_) {
+    on_open(last_id_ = id);
+  } else if (kind == LinkMessage::kWindow) {
+    if (channel == nullptr) return {};
+    channel->credit_ += size;
+    if (channel->output_.size() > 0) channel->schedule_flush();
+  } else if (kind == LinkMessage::kEnd || kind == LinkMessage::kReset) {
+    if (channel == nullptr) return {};
+    if (kind == LinkMessage::kReset) channel->output_.close();
+    channel->on_end();
+  } else if (kind == LinkMessage::kProbe) {
+    queue(LinkMessage::kEcho, 0);
+  } else if (kind == LinkMessage::kEcho && probes_ > 0) {
+    --probes_;
+  } else {
+    return fail(ErrorCode::kCorruption, "malformed message");
+  }
+  return {};
+}
+
+void Link::reset_channels(BytesView last_data) {
+  probes_ = 0;
+  for (const std::uint64_t id : ids()) {
+    if (Channel* const open = find(id); open != nullptr && !last_data.empty())
+      open->on_data(last_data);
+    Channel* const channel = find(id);
+    if (channel == nullptr) continue;
+    channel->output_.close();
+    channel->on_end();
+  }
+}
+
+// --- output ---
+
+void Link::queue(LinkMessage kind, std::uint64_t channel, std::size_t size) {
+  if (pending_.empty()) on_output();
+  encode(kind, channel, size, pending_);
+}
+
+void Link::queue_data(Channel& channel, BytesView bytes) {
+  queue(LinkMessage::kData, channel.id_, bytes.size());
+  pending_ += bytes;
+  channel.credit_ -= bytes.size();
+}
+
+void Link::probe() {
+  ++probes_;
+  queue(LinkMessage::kProbe, 0);
+}
+
+void Link::refuse(std::uint64_t id, BytesView error) {
+  queue(LinkMessage::kData, id, error.size());
+  pending_ += error;
+  queue(LinkMessage::kReset, id);
+}
+
+Bytes Link::take_batch() {
+  while (!scheduled_.empty() && !has_backlog()) {
+    Channel* const channel = find(scheduled_.front());
+    scheduled_.pop_front();
+    if (channel != nullptr) take_turn(*channel);
+  }
+  return std::exchange(pending_, {});
+}
+
+void Link::take_turn(Channel& channel) {
+  OutputBuffer& output = channel.output_;
+  channel.is_scheduled_ = false;
+  if (output.is_closed()) output.close();
+  if (output.size() > 0 && channel.credit_ > 0) {
+    OutputBuffer::Scratch scratch;
+    const BytesView part = output.front(scratch).substr(0, std::min(channel.credit_, kBatchBytes));
+    queue_data(channel, part);
+    output.consume(part.size());
+    if (output.size() > 0) return channel.schedule_flush();
+  }
+  if (output.size() > 0) return;
+  if (channel.must_end_) channel.end_output();
+  channel.on_flushed();
+}
+
+// --- the set of channels ---
+
+Link::Channel* Link::find(std::uint64_t id) const {
+  const auto found = channels_.find(id);
+  return found == channels_.end() ? nullptr : found->second;
+}
+
+std::vector<std::uint64_t> Link::ids() const {
+  std::vector<std::uint64_t> ids;
+  ids.reserve(channels_.size());
+  for (const auto& [id, channel] : channels_) ids.push_back(id);
+  std::ranges::sort(ids);
+  return ids;
+}
+
+}  // namespace kvcluster::wire

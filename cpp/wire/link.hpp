@@ -1,0 +1,133 @@
+// One end of a *link*, the connection that carries a proxy's streams to a node. Each stream has a
+// *channel*, which behaves like a TCP connection. One read and one write thus serve many clients.
+//
+// A message is `u8 kind | u64 channel | u32 size`. The bytes of a kData message follow it. Only the
+// proxy opens channels, so a link starts with kOpen.
+//
+// Invariant: each direction of a channel has at most kWindowBytes that were sent and not
+// acknowledged. A slow reader or a large value therefore delays no other channel by more than that.
+//
+// Thread-safety: none.
+#pragma once
+
+#include <absl/container/flat_hash_map.h>
+
+#include <cstddef>
+#include <cstdint>
+#include <deque>
+#include <vector>
+
+#include "base/bytes.hpp"
+#include "base/result.hpp"
+#include "wire/output_buffer.hpp"
+
+namespace kvcluster::wire {
+
+enum class LinkMessage : std::uint8_t {
+  kOpen = 0x90,  // No command starts with this byte.
+  kData,
+  kWindow,  // acknowledges `size` bytes
+  kEnd,     // follows the channel's last data
+  kReset,   // closes both directions, ahead of the data that waits for the window
+  kProbe,
+  kEcho,  // answers kProbe
+};
+void encode(LinkMessage kind, std::uint64_t channel, std::size_t size, Bytes& out);
+
+class Link {
+ public:
+  static constexpr std::size_t kHeaderBytes = 13;
+  static constexpr std::size_t kWindowBytes = std::size_t{256} << 10U;
+
+  // The events may create and destroy channels, but must not destroy the link.
+  class Channel {
+   public:
+    // Opens a channel. Requires: the link outlives it.
+    explicit Channel(Link& link);
+    // Accepts the channel of on_open(). `total` is charged for its output.
+    Channel(Link& link, std::uint64_t id, MemoryShare::Total total);
+    // Resets the channel, and discards output().
+    virtual ~Channel();
+    Channel(const Channel&) = delete;
+    Channel& operator=(const Channel&) = delete;
+
+    // Appends to output() what the link cannot take at once.
+    void send(BytesView bytes);
+    // The bytes that wait for the window or for their turn. A reset closes this buffer.
+    [[nodiscard]] OutputBuffer& output() { return output_; }
+    [[nodiscard]] const OutputBuffer& output() const { return output_; }
+    void schedule_flush();
+    // Half-closes the channel after output().
+    void end_output();
+    // Lets the remote end replace the input that has arrived.
+    void acknowledge();
+    [[nodiscard]] std::uint64_t id() const { return id_; }
+
+   private:
+    friend class Link;
+    virtual void on_data(BytesView bytes) = 0;
+    // After a half-close or a reset.
+    virtual void on_end() = 0;
+    // Follows schedule_flush(), once output() is empty.
+    virtual void on_flushed() = 0;
+
+    Link& link_;
+    const std::uint64_t id_;
+    OutputBuffer output_;
+    std::size_t credit_ = kWindowBytes;
+    std::size_t unacknowledged_ = 0;
+    bool is_scheduled_ = false;
+    bool must_end_ = false;
+  };
+
+  Link() = default;
+  virtual ~Link() = default;
+  Link(const Link&) = delete;
+  Link& operator=(const Link&) = delete;
+
+  // Consumes all of `bytes`. Errors: kCorruption, after which the link must be closed.
+  [[nodiscard]] Status receive(BytesView bytes);
+  // Returns the next batch of messages, in which the channels take turns. The caller repeats this
+  // once the batch is written, until it is empty.
+  [[nodiscard]] Bytes take_batch();
+  // The connection has ended. Resets all channels, each of which first receives `last_data`.
+  void reset_channels(BytesView last_data = {});
+
+  // When the echo arrives, so has everything that the remote end had sent before the probe.
+  void probe();
+  [[nodiscard]] bool awaits_echo() const { return probes_ > 0; }
+  // Returns true if the remote end causes messages faster than it reads them.
+  [[nodiscard]] bool has_backlog() const { return pending_.size() >= kBatchBytes; }
+
+  [[nodiscard]] Channel* find(std::uint64_t id) const;
+  [[nodiscard]] std::size_t size() const { return channels_.size(); }
+  // In ascending order, so that the simulator is deterministic.
+  [[nodiscard]] std::vector<std::uint64_t> ids() const;
+
+ protected:
+  // Closes a channel that on_open() has not accepted, after sending `error`.
+  void refuse(std::uint64_t id, BytesView error);
+
+ private:
+  static constexpr std::size_t kBatchBytes = std::size_t{64} << 10U;
+
+  // The owner must call take_batch() soon, but not from within this call.
+  virtual void on_output() = 0;
+  virtual void on_open(std::uint64_t id) { refuse(id, {}); }
+
+  [[nodiscard]] Status dispatch(BytesView header);
+  void queue(LinkMessage kind, std::uint64_t channel, std::size_t size = 0);
+  void queue_data(Channel& channel, BytesView bytes);
+  void take_turn(Channel& channel);
+
+  absl::flat_hash_map<std::uint64_t, Channel*> channels_;
+  std::deque<std::uint64_t> scheduled_;
+  std::uint64_t last_id_ = 0;
+  std::uint64_t probes_ = 0;
+  Bytes pending_;
+  Bytes header_;  // if it is incomplete
+  std::uint64_t data_channel_ = 0;
+  std::size_t data_bytes_ = 0;  // the rest of a kData message
+};
+
+}  // namespace kvcluster::wire

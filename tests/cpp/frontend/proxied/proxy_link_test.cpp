@@ -1,0 +1,244 @@
+// The channels of a link must behave like connections.
+#include <array>
+
+#include "base/random.hpp"
+#include "frontend/clients_fixture.hpp"
+#include "wire/link_ends.hpp"
+
+namespace kvcluster::frontend {
+namespace {
+
+using std::chrono::seconds;
+using ::testing::HasSubstr;
+using Channel = wire::RecordingChannel;
+
+class ProxyLinkTest : public ClientsTest {
+ protected:
+  // The node reads what the proxy has sent, and the proxy reads nothing.
+  void upload() {
+    socket.input += proxy.take_all();
+    socket.is_input_due = true;
+    run();
+    while (socket.is_flush_due && socket.is_open && socket.reads) run();
+  }
+  void settle() {
+    for (upload(); !socket.received.empty(); upload())
+      ASSERT_TRUE(proxy.receive(std::exchange(socket.received, {})));
+  }
+  Bytes ask(Channel& channel, BytesView command) {
+    channel.send(Bytes(command) + '\n');
+    settle();
+    return std::exchange(channel.received, {});
+  }
+  void wait(int count) {
+    for (int step = 0; step < 10 * count; ++step) {
+      view.time += std::chrono::milliseconds(100);
+      static_cast<void>(view.service());  // records the contact
+      view.service_state.on_majority_heard(view.time);
+      view.service_state.check(view.time);
+      settle();
+    }
+  }
+  void pause() {
+    view.time += seconds(3);
+    view.service_state.check(view.time);
+  }
+  [[nodiscard]] std::uint64_t open_connections() const {
+    return clients.parts().stats.counters.connections_open;
+  }
+
+  wire::RecordingLink proxy;
+  TestClient& socket = connect("proxy");
+};
+
+TEST_F(ProxyLinkTest, EachChannelIsAClientWithItsOwnAddress) {
+  Channel& first = proxy.open();
+  Channel& second = proxy.open();
+  EXPECT_EQ(ask(first, "SELECT 1\nSET k v"), "+OK\r\n+OK\r\n");
+  EXPECT_EQ(ask(second, "EXISTS k"), ":0\r\n");
+  EXPECT_EQ(open_connections(), 2U);
+  const Bytes info = ask(first, "CLIENT INFO");
+  const std::size_t begin = info.find(" addr=proxy:") + 6;
+  EXPECT_EQ(ask(second, "CLIENT KILL ADDR " + info.substr(begin, info.find(' ', begin) - begin)),
+            ":1\r\n");
+  EXPECT_TRUE(first.has_ended);
+  EXPECT_FALSE(second.has_ended);
+}
+
+TEST_F(ProxyLinkTest, HalfClosedChannelGetsItsReplies) {
+  Channel& channel = proxy.open();
+  channel.send("INCR k\nINCR k\n");
+  channel.end_output();
+  settle();
+  EXPECT_EQ(channel.received, ":1\r\n:2\r\n");
+  EXPECT_TRUE(channel.output().is_closed());
+}
+
+TEST_F(ProxyLinkTest, InputThatHasArrivedRunsAfterAReset) {
+  Channel& channel = proxy.open();
+  channel.send("INCR k\n");
+  proxy.close(channel);
+  settle();
+  EXPECT_EQ(open_connections(), 0U);
+  EXPECT_EQ(call("GET k"), "1");
+}
+
+TEST_F(ProxyLinkTest, EndOfTheLinkClosesItsChannels) {
+  ask(proxy.open(), "BLPOP jobs 0");
+  ask(proxy.open(), "SUBSCRIBE c");
+  disconnect(socket);
+  run();
+  EXPECT_EQ(open_connections(), 0U);
+  EXPECT_EQ(call("RPUSH jobs a; LLEN jobs"), "1 1");
+}
+
+TEST_F(ProxyLinkTest, ClientThatDoesNotReadDelaysNoOther) {
+  Channel& slow = proxy.open();
+  slow.reads = false;
+  ask(slow, "SETRANGE big 999999 x");
+  EXPECT_LE(ask(slow, "GET big\nQUIT").size(), wire::Link::kWindowBytes);
+  EXPECT_EQ(ask(proxy.open(), "GET big").size(), 1'000'012U);
+  wait(4);
+  EXPECT_TRUE(slow.has_ended) << "a closing client gets only some time to read";
+}
+
+TEST_F(ProxyLinkTest, LimitOnClientsCountsChannels) {
+  options.client_limits.max_connections = 2;
+  ask(proxy.open(), "PING");
+  ask(proxy.open(), "PING");
+  EXPECT_TRUE(clients.is_full());
+  Channel& third = proxy.open();
+  EXPECT_EQ(ask(third, "PING"), "-ERR max number of clients reached\r\n");
+  EXPECT_TRUE(third.has_ended);
+}
+
+TEST_F(ProxyLinkTest, ProtectedModeAppliesToEachNewChannel) {
+  EXPECT_EQ(ask(proxy.open(), "PING"), "+PONG\r\n");
+  clients.denial_for = [](const std::string&) { return BytesView("DENIED"); };
+  EXPECT_EQ(ask(proxy.open(), "PING"), "-DENIED\r\n");
+}
+
+TEST_F(ProxyLinkTest, EachChannelMustLogInOnTime) {
+  options.password = "secret";
+  clients.options_changed();
+  Channel& user = proxy.open();
+  Channel& silent = proxy.open();
+  Channel& flooding = proxy.open();
+  ask(user, "AUTH secret");
+  EXPECT_THAT(ask(silent, "GET k"), HasSubstr("NOAUTH"));
+  ask(flooding, Bytes(8 * options.client_limits.max_unauthenticated_bytes, 'x'));
+  EXPECT_TRUE(flooding.has_ended);
+  advance(options.client_limits.handshake_timeout);
+  settle();
+  EXPECT_TRUE(silent.has_ended);
+  EXPECT_FALSE(user.has_ended);
+}
+
+TEST_F(ProxyLinkTest, IdleTimeoutSparesAWaitingChannel) {
+  options.client_limits.idle_timeout = seconds(2);
+  Channel& idle = proxy.open();
+  Channel& blocked = proxy.open();
+  ask(blocked, "BLPOP jobs 0");
+  wait(1);
+  EXPECT_FALSE(idle.has_ended);
+  wait(4);
+  EXPECT_TRUE(idle.has_ended);
+  EXPECT_FALSE(blocked.has_ended);
+}
+
+TEST_F(ProxyLinkTest, LinkWithoutChannelsTimesOut) {
+  proxy.close(proxy.open());
+  settle();
+  wait(1);
+  EXPECT_TRUE(socket.is_open);
+  wait(3);
+  EXPECT_FALSE(socket.is_open);
+}
+
+TEST_F(ProxyLinkTest, LinkWithoutChannelsMakesRoomForAClient) {
+  proxy.close(proxy.open());
+  settle();
+  EXPECT_TRUE(clients.evict_for("a"));
+  EXPECT_FALSE(socket.is_open);
+}
+
+TEST_F(ProxyLinkTest, ChannelCannotBecomeALink) {
+  wire::RecordingLink nested;
+  nested.open();
+  EXPECT_THAT(ask(proxy.open(), nested.take_all()), ::testing::StartsWith("-ERR"));
+}
+
+TEST_F(ProxyLinkTest, DelayedInputWaitsForTheHangUpsBehindIt) {
+  Channel& gone = proxy.open();
+  Channel& waiting = proxy.open();
+  settle();
+  pause();
+  gone.send("APPEND k a\n");
+  waiting.send("APPEND k b\n");
+  upload();
+  Channel& late = proxy.open();
+  late.send("APPEND k c\n");
+  proxy.close(late);
+  gone.end_output();
+  EXPECT_EQ(call("GET k"), "nil");
+  // These messages arrive together with the echo.
+  ASSERT_TRUE(proxy.receive(std::exchange(socket.received, {})));
+  settle();
+  EXPECT_EQ(call("GET k"), "b");
+}
+
+TEST_F(ProxyLinkTest, ClientMaySendAndCloseAfterAnOutage) {
+  ask(proxy.open(), "PING");
+  pause();
+  wait(5);
+  Channel& channel = proxy.open();
+  channel.send("SET k v\n");
+  proxy.close(channel);
+  settle();
+  EXPECT_EQ(call("GET k"), "v");
+}
+
+TEST_F(ProxyLinkTest, LinkThatIsNotReadStopsReading) {
+  ask(proxy.open(), "PING");
+  socket.reads = false;
+  for (int round = 0; round < 10; ++round) {
+    for (int i = 0; i < 10'000; ++i) proxy.probe();
+    upload();
+  }
+  EXPECT_EQ(socket.flow, Flow::kPaused);
+  socket.reads = true;
+  settle();
+  settle();
+  EXPECT_FALSE(proxy.awaits_echo());
+}
+
+TEST_F(ProxyLinkTest, AnyOrderOfMessagesLeavesNothingBehind) {
+  using enum wire::LinkMessage;
+  const auto commands = std::to_array<BytesView>(
+      {"INCR k\n", "BLPOP q 0\n", "RPUSH q a\n", "QUIT\n", "CLIENT KILL SKIPME no\n", "*1\r\n$4",
+       "SUBSCRIBE c\n", "PUBLISH c m\n", "CLIENT KILL TYPE normal\n", "MULTI\n", "EXEC\n"});
+  options.client_limits.max_connections = 5;
+  disconnect(socket);
+  for (std::uint64_t seed = 1; seed <= 200; ++seed) {
+    Random random(seed);
+    TestClient& link = connect();
+    wire::encode(kOpen, 1, 0, link.input);
+    for (std::uint64_t last = 1, step = 0; step < 60 && link.is_open; ++step) {
+      const std::uint64_t id = last - random.below(std::min<std::uint64_t>(last, 4));
+      const BytesView command = commands.at(random.below(commands.size()));
+      const auto kind =
+          std::array{kOpen, kData, kData, kData, kWindow, kEnd, kReset, kProbe}.at(random.below(8));
+      wire::encode(kind, kind == kOpen ? ++last : id, command.size(), link.input);
+      if (kind == kData) link.input += command;
+      link.is_input_due = random.chance(1, 2);
+      if (random.chance(1, 30)) pause();
+      run();
+    }
+    if (link.is_open) disconnect(link);
+    advance(seconds(3));
+    ASSERT_EQ(open_connections(), 0U) << "seed " << seed;
+  }
+}
+
+}  // namespace
+}  // namespace kvcluster::frontend
