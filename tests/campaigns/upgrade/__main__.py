@@ -10,6 +10,7 @@ from tests.campaigns.porcupine.checker import build_checker, check_history, read
 from tests.campaigns.upgrade.archive import Archive
 from tests.campaigns.upgrade.level_raise import Ledger
 from tests.campaigns.upgrade.load import TIMEOUT_SECONDS, Load
+from tests.campaigns.upgrade.locks import share_a_lock
 from tests.campaigns.upgrade.old_release import EARLIER_RELEASE, LAST_RELEASE
 from tests.campaigns.upgrade.steps import Steps, make_cluster
 from tests.harness import BUILD
@@ -93,6 +94,7 @@ def main() -> int:
     shutil.rmtree(_OUTPUT, ignore_errors=True)
     build_checker(_OUTPUT)
     print(f"seed {seed}, output in {_OUTPUT}", flush=True)
+    share_a_lock()
     _skip_a_release(seed, arguments.data_mb)
     _upgrade_unfinished(seed)
     _upgrade_with_archive(seed, arguments.data_mb)

@@ -205,8 +205,8 @@ async def test_lock_waiter_leaves_cut_off_node(cluster: LocalCluster) -> None:
         waiting = asyncio.create_task(waiter.acquire(timeout=TIMEOUT))
         await asyncio.to_thread(
             cluster.wait_for,
-            lambda: int(cluster.info(home)["watches"]),
-            what="a watch",
+            lambda: int(cluster.info(home)["blocked_clients"]),
+            what="a blocked waiter",
             timeout=TIMEOUT,
         )
         cut_off(cluster, home)

@@ -10,7 +10,7 @@ from unittest.mock import patch
 
 import pytest
 
-from kvcluster import Client, LocalCluster, Timeout, Unavailable
+from kvcluster import Client, CommandError, LocalCluster, Timeout
 from kvcluster.recipes import Lock, NotHeld
 from tests.py.support.clusters import StartCluster
 from tests.py.support.recipe_driver import Recipes, open_recipes
@@ -179,18 +179,13 @@ def test_synchronous_recipe_rejects_asyncio_client(shared_cluster: LocalCluster)
         Lock(recipes.client, "lock")
 
 
-def test_failed_cleanup_does_not_fail_call(recipes: Recipes, kv: Client, name: str) -> None:
+def test_failed_cleanup_does_not_hide_an_expiry(recipes: Recipes, kv: Client, name: str) -> None:
     lock = recipes.Lock(name, ttl=LONG_TTL)
     assert lock.acquire(0)
-    sent: list[str] = []
-
-    def fail_after_comparison(command: str, *_: object) -> None:
-        if "KV.CAD" in sent:
-            raise Unavailable("no node is reachable")
-        sent.append(command)
-
-    recipes.before_commands(fail_after_comparison)
-    assert lock.release()
+    kv.delete(*kv.keys(f"lock:{name}:lease:*"))
+    recipes.before_commands(time_out_on_release)
+    with pytest.raises(NotHeld, match="has expired"):
+        lock.renew()
     assert Lock(kv, name).acquire(0)
 
 
@@ -219,12 +214,12 @@ def wait_for_lease_expiry(kv: Client, name: str) -> None:
 
 
 def time_out_on_release(command: str, *arguments: object) -> None:
-    if command == "KV.CAD":
+    if command == "RELEASE":
         raise Timeout("the outcome is unknown")
 
 
 def test_acquire_that_outlasts_its_lease_fails(recipes: Recipes, kv: Client, name: str) -> None:
-    recipes.before_next("KV.CAS", lambda: wait_for_lease_expiry(kv, name))
+    recipes.after_each("ACQUIRE", lambda: wait_for_lease_expiry(kv, name))
     lock = recipes.Lock(name, ttl=SHORT_TTL)
     assert not lock.acquire(0)
     assert lock.seconds_left == 0
@@ -249,31 +244,47 @@ def test_lock_is_reusable_after_implicit_release_times_out(
     for _ in range(2):
         with pytest.raises(Timeout), lock:
             assert lock.fence
+    recipes.after_each("ACQUIRE", lambda: wait_for_lease_expiry(kv, name))
     for _ in range(2):
-        recipes.before_next("KV.CAS", lambda: wait_for_lease_expiry(kv, name))
         with pytest.raises(Timeout):
             lock.acquire(TIMEOUT)
 
 
 @pytest.mark.parametrize("error", [KeyboardInterrupt, Timeout])
 def test_failed_call_frees_its_lock(kv: Client, name: str, error: type[BaseException]) -> None:
-    def fail_once(method: str, *, applied: bool) -> None:
-        def fail(*args: Any, **kwargs: Any) -> None:
-            delattr(kv, method)
+    def fail_once(*, applied: bool) -> None:
+        def fail(*words: Any) -> None:
+            del kv.execute_command
             if applied:
-                getattr(kv, method)(*args, **kwargs)
+                kv.execute_command(*words)
             raise error("injected")
 
-        setattr(kv, method, fail)
+        kv.execute_command = fail
 
     lock = Lock(kv, name, ttl=LONG_TTL)
-    fail_once("cas", applied=True)
+    fail_once(applied=True)
     with pytest.raises(error):
         lock.acquire(0)
     assert kv.keys(f"lock:{name}:*") == []
     assert lock.acquire(0)
 
-    fail_once("cad", applied=False)
+    fail_once(applied=False)
     with pytest.raises(error):
         lock.release()
+    assert kv.keys(f"lock:{name}:*") == []
+
+
+def test_failed_acquisition_is_not_applied_late(recipes: Recipes, kv: Client, name: str) -> None:
+    delayed: list[object] = []
+
+    def delay(command: str, *words: object) -> None:
+        if command == "ACQUIRE":
+            delayed.extend(words)
+            raise Timeout("the outcome is unknown")
+
+    recipes.before_commands(delay)
+    with pytest.raises(Timeout):
+        recipes.Lock(name, ttl=LONG_TTL).acquire(0)
+    with pytest.raises(CommandError, match="older than"):
+        kv.execute_command(*delayed)
     assert kv.keys(f"lock:{name}:*") == []

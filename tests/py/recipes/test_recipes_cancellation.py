@@ -4,13 +4,16 @@ import asyncio
 import itertools
 import secrets
 from collections.abc import AsyncIterator, Callable, Coroutine, Generator
+from contextlib import AbstractContextManager
 from typing import Any
+from unittest.mock import patch
 
 import pytest
 
 from kvcluster import LocalCluster, recipes
 from kvcluster.asyncio import Client
 from kvcluster.recipes.asyncio import Election, Lock
+from kvcluster.recipes.asyncio.waiting import popping
 from tests.py.support.clusters import StartCluster
 
 LONG_TTL = 600.0  # A lease that does not expire during a test.
@@ -49,13 +52,15 @@ async def cancelled_at(step: int, call: Coroutine[Any, Any, Any]) -> bool:
     return False
 
 
-def before_next_watch(client: Any, action: Callable[[], object]) -> None:
-    def watch_prefix(prefix: str) -> Any:
-        del client.watch_prefix
-        action()
-        return client.watch_prefix(prefix)
+def before_next_wait(action: Callable[[], object]) -> AbstractContextManager[object]:
+    pending = [action]
 
-    client.watch_prefix = watch_prefix
+    def intercept(*args: Any) -> Any:
+        if pending:
+            pending.pop()()
+        return popping(*args)
+
+    return patch("kvcluster.recipes.asyncio.lock.popping", intercept)
 
 
 @pytest.fixture
@@ -97,9 +102,9 @@ async def test_cancelled_waiter_releases_only_its_own_lock(
                 holder.renew()
             else:
                 assert holder.acquire(20), step
-            before_next_watch(kv, holder.release)
-            if not await cancelled_at(step, Lock(kv, name, ttl=LONG_TTL).acquire()):
-                break
+            with before_next_wait(holder.release):
+                if not await cancelled_at(step, Lock(kv, name, ttl=LONG_TTL).acquire()):
+                    break
 
 
 async def test_cancelled_candidate_leaves_no_leader_and_no_task(kv: Client, name: str) -> None:

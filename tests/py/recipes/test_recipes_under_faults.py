@@ -68,7 +68,8 @@ def test_lock_is_exclusive_during_failover(cluster: LocalCluster, api: str) -> N
         fences = [fence for worker in run_workers(work) for fence in worker]
         in_order = [int(fence) for fence in client.lrange("fences", 0, -1)]
         assert client.get("sum") == str(WORKERS * rounds).encode()
-        assert client.keys("lock:*") == []
+        assert client.keys("lock:*") in ([], [b"lock:sum:wakeup"])
+        cluster.wait_for(lambda: not client.keys("lock:*"), what="the expiry of the wake-up")
     assert in_order == sorted(fences), "fencing tokens must increase"
     assert len(set(fences)) == WORKERS * rounds
     assert killer.events == ["killed", "restarted"]

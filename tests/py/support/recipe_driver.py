@@ -10,6 +10,13 @@ from typing import Any
 import kvcluster.recipes
 import kvcluster.recipes.asyncio
 from kvcluster import LocalCluster
+from kvcluster.recipes.asyncio import scripts
+
+
+def command_name(words: tuple[Any, ...]) -> str:
+    """Returns the name of a command, or `ACQUIRE` or `RELEASE` for the scripts of a lock."""
+    named = (name for name in ("ACQUIRE", "RELEASE") if getattr(scripts, name) in words)
+    return next(named, words[0])
 
 
 class Blocking:
@@ -53,11 +60,11 @@ class Recipes:
         return create
 
     def before_commands(self, hook: Callable[..., object]) -> None:
-        """Calls `hook` with the words of each command before the client sends it."""
+        """Calls `hook` with the name and the words of each command before the client sends it."""
         execute = self.client.execute_command
 
         def intercept(*words: Any, **options: Any) -> Any:
-            hook(*words)
+            hook(command_name(words), *words)
             return execute(*words, **options)
 
         self.client.execute_command = intercept
@@ -66,6 +73,23 @@ class Recipes:
         """Calls `action` once, before the client next sends `command`."""
         pending = [action]
         self.before_commands(lambda name, *_: name == command and pending and pending.pop()())
+
+    def after_each(self, command: str, action: Callable[[], object]) -> None:
+        """Calls `action` whenever the client has the reply to `command`, before it returns it."""
+        execute = self.client.execute_command
+
+        def finish(words: tuple[Any, ...], reply: Any) -> Any:
+            if command_name(words) == command:
+                action()
+            return reply
+
+        def intercept(*words: Any, **options: Any) -> Any:
+            return finish(words, execute(*words, **options))
+
+        async def intercept_async(*words: Any, **options: Any) -> Any:
+            return finish(words, await execute(*words, **options))
+
+        self.client.execute_command = intercept_async if self._loop else intercept
 
 
 @contextmanager

@@ -1,17 +1,21 @@
-"""Waiting for a lock, and cleaning up when the wait fails."""
+"""Waiting for a lock, and cleaning up when a call fails."""
 
+import inspect
 import math
 import time
-from collections.abc import AsyncIterator, Awaitable, Callable
-from contextlib import asynccontextmanager, suppress
-from typing import TypeVar
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
+from contextlib import asynccontextmanager, contextmanager, suppress
+from dataclasses import replace
+from typing import Any
 
 from kvcluster.asyncio import Client
-from kvcluster.errors import Compacted, KvError
+from kvcluster.client.calls import to_request
+from kvcluster.client.retry import Run
+from kvcluster.client.sessions import process_sessions
+from kvcluster.errors import KvError, NotLeader, Timeout, Unavailable
 
-T = TypeVar("T")
-_MAX_POLL_SECONDS = 10.0
-_MAX_CHANGES_PER_ATTEMPT = 1000
+# BLPOP would take a timeout of zero as no limit.
+_MIN_POP_SECONDS = 0.001
 
 
 class Deadline:
@@ -38,32 +42,51 @@ async def on_failure(cleanup: Callable[[], Awaitable[object]]) -> AsyncIterator[
         raise
 
 
-async def acquire_on_change(
-    client: Client,
-    prefix: str,
-    timeout: float | None,
-    attempt: Callable[[], Awaitable[T | None]],
-    release: Callable[[T], Awaitable[object]],
-) -> T | None:
-    """Calls `attempt` now and after changes under `prefix`, until it returns a resource.
+@contextmanager
+def one_session(client: Client) -> Iterator[Callable[[], tuple[bytes, ...]]]:
+    """Yields a function that returns the words with which to start the next command.
 
-    Returns None after `timeout` seconds. Calls `release` if the call is interrupted after a
-    successful attempt, while the watch is closing.
+    A command in a session is never applied after a later one. A cleanup is therefore final, even
+    if the command that it undoes is still on its way.
     """
-    deadline = Deadline(timeout)
-    resource = await attempt()
+    if not client._cluster.policy.exactly_once:
+        yield tuple
+        return
+    sessions = process_sessions()
+    session = sessions.acquire()
+    try:
+        yield session.next_header
+    finally:
+        sessions.release(session)
 
-    async def release_if_acquired() -> None:
-        if resource is not None:
-            await release(resource)
 
-    while resource is None and deadline.seconds_left > 0:
-        with suppress(Compacted):  # The next attempt sees the effect of the missed changes.
-            async with on_failure(release_if_acquired), client.watch_prefix(prefix) as changes:
-                # Attempt before polling, because the keys may have changed before the watch began.
-                while (resource := await attempt()) is None and deadline.seconds_left > 0:
-                    await changes.poll(min(deadline.seconds_left, _MAX_POLL_SECONDS))
-                    for _ in range(_MAX_CHANGES_PER_ATTEMPT):
-                        if await changes.poll(0) is None:
-                            break
-    return resource
+@asynccontextmanager
+async def popping(client: Client, key: str) -> AsyncIterator[Callable[[float], Awaitable[bool]]]:
+    """Yields a function that waits some seconds for an element, and returns whether it got one.
+
+    The connection is not from the pool, whose limit could otherwise keep the holder from releasing.
+    """
+    pool, cluster = client.connection_pool, client._cluster
+    connection: Any = pool.connection_class(**pool.connection_kwargs)
+    # A pop is not resent, so it would wait for a silent node for the whole timeout.
+    policy = replace(cluster.policy, timeout=cluster.policy.connect_timeout)
+
+    async def pop(seconds: float) -> bool:
+        words = "BLPOP", key, f"{max(seconds, _MIN_POP_SECONDS):.3f}"
+        run = Run([to_request(client.get_encoder(), words, {})], cluster.directory, policy)
+        (reply,) = await _result(connection.execute(run))
+        if isinstance(reply, Timeout | Unavailable | NotLeader):
+            return False  # If the outage lasts, the caller's next command reports it.
+        if isinstance(reply, KvError):
+            raise reply
+        return reply is not None
+
+    try:
+        yield pop
+    finally:
+        await _result(connection.disconnect())
+
+
+async def _result(call: Any) -> Any:
+    """Returns the result of a call on an asyncio connection or on a synchronous one."""
+    return await call if inspect.isawaitable(call) else call
