@@ -16,9 +16,11 @@ from rich.console import Console
 from bench.experiments import (
     disk_writes,
     failover,
+    features,
     footprint,
     latency,
     pipelines,
+    proxies,
     replicated,
     throughput,
 )
@@ -35,14 +37,16 @@ _WIDTH = 140
 # The section title and the function of each benchmark, in page order.
 BENCHMARKS: dict[str, tuple[str, Callable[[Options], Section]]] = {
     "throughput": (throughput.TITLE, throughput.run),
+    "proxies": (proxies.TITLE, proxies.run),
     "replicated": (replicated.TITLE, replicated.run),
     "latency": (latency.TITLE, latency.run),
     "pipelines": (pipelines.TITLE, pipelines.run),
+    "features": (features.TITLE, features.run),
     "failover": (failover.TITLE, failover.run),
     "disk-writes": (disk_writes.TITLE, disk_writes.run),
     "footprint": (footprint.TITLE, footprint.run),
 }
-_DEFAULT = ("throughput", "replicated", "latency", "pipelines", "failover", "disk-writes")
+_DEFAULT = [name for name in BENCHMARKS if name != "footprint"]
 
 
 def _arguments() -> argparse.Namespace:
@@ -104,6 +108,7 @@ def main() -> int:
     partial = arguments.quick or arguments.filter or arguments.loopback
     output = None if arguments.no_report else arguments.output or (None if partial else _RESULTS)
     provenance = describe_run(shlex.join(["./dev", "bench", *sys.argv[1:]]), directory)
+    provenance += " The nodes of a cluster have a peer secret, and thus use TLS between them."
     options = Options(
         scratch=Path(tempfile.mkdtemp(prefix="bench-", dir=directory)),
         log=console.print,

@@ -1,10 +1,13 @@
-"""Copies the main figures from the benchmark page into README.md."""
+"""Copies the main figures from the benchmark page into README.md.
+
+Invariant: the figures in a row of the README come from one row of the page, and thus from one run.
+"""
 
 from __future__ import annotations
 
 import re
 
-from bench.experiments import replicated, throughput
+from bench.experiments import proxies, replicated, throughput
 from bench.page import split_sections
 from bench.systems import ETCD, REDIS, REPLICATED_REDIS
 from bench.tables import TableData, parse_rows
@@ -12,40 +15,58 @@ from bench.tables import TableData, parse_rows
 _BLOCK = re.compile(r"(<!-- `./dev bench` writes these figures. -->\n).*?(\n<!-- End)", re.DOTALL)
 
 # The README's name for each workload that it lists.
-WORKLOADS = {
+_WORKLOADS = {
     "SET c=1 P=1": "`SET`, one client",
     "SET c=50 P=1": "`SET`, 50 clients",
     "SET c=50 P=16": "`SET`, pipelined",
     "GET c=50 P=1": "`GET`, 50 clients",
     "BullMQ jobs": "BullMQ jobs",
+    "SET c=50, follower": "`SET`, 50 clients, through a proxy and a follower",
+    "GET c=50, follower": "`GET`, 50 clients, through a proxy and a follower",
 }
 
 
+def _median(cell: str) -> str:
+    return cell.partition(" ")[0]
+
+
 def _factor(cell: str) -> str:
-    """Returns the median that starts the cell."""
-    return cell and f"{cell.partition(' ')[0]}\N{MULTIPLICATION SIGN}"
+    return cell and f"{_median(cell)}\N{MULTIPLICATION SIGN}"
 
 
-def _comparison(text: str, replicated_text: str) -> TableData:
-    """Selects rows and medians from the first table of the two throughput sections."""
-    summary = next(filter(None, map(parse_rows, text.split("\n\n"))))
-    ratios = {title: ratio for title, *_, ratio in parse_rows(replicated_text)}
-    cells = {
-        title: (rate, _factor(redis), _factor(ratios.get(title, "")), _factor(etcd))
-        for title, rate, redis, _, etcd in summary
-    }
-    versions = dict(re.findall(r"\n- \*\*(.+?)\*\* ([\d.]*\d)", text + replicated_text))
-    peers = (f"vs. {name} {versions[name]}" for name in (REDIS, REPLICATED_REDIS, ETCD))
-    return TableData(
-        ("Workload", "Operations/s", *peers),
-        [(name, *cells[title]) for title, name in WORKLOADS.items()],
-    )
+def _rows(section: str, *ratios: str) -> list[tuple[str, ...]]:
+    """Returns the name, the rate and the named columns of each listed row in the first table."""
+    header, *rows = next(filter(None, map(parse_rows, section.split("\n\n"))))
+    return [
+        (
+            _WORKLOADS[row[0]],
+            _median(row[1]),
+            *(_factor(row[header.index(name)] if name else "") for name in ratios),
+        )
+        for row in rows
+        if row[0] in _WORKLOADS
+    ]
 
 
 def with_figures(readme: str, page: str) -> str:
-    """Returns the README with the figures of the page."""
+    """Returns the README with the figures of the page, unless the page lacks some of them."""
     sections = split_sections(page)
-    table = _comparison(sections[throughput.TITLE], sections[replicated.TITLE]).markdown()
-    updated, count = _BLOCK.subn(lambda match: f"{match[1]}\n{table}\n{match[2]}", readme)
+    if proxies.TITLE not in sections:
+        return readme
+    versions = dict(re.findall(r"\n- \*\*(.+?)\*\* ([\d.]*\d)", page))
+
+    def table(rows: list[tuple[str, ...]], *peers: str) -> str:
+        header = "Workload", "Operations/s", *(f"vs. {name} {versions[name]}" for name in peers)
+        return TableData(header, rows).markdown()
+
+    direct = _rows(sections[throughput.TITLE], "relative to Redis", "relative to etcd")
+    proxied = _rows(sections[proxies.TITLE], "relative to Redis", "")
+    tables = (
+        table(direct + proxied, REDIS, ETCD),
+        "A separate run, with another load generator:",
+        table(_rows(sections[replicated.TITLE], "ratio"), REPLICATED_REDIS),
+    )
+    figures = "\n\n".join(tables)
+    updated, count = _BLOCK.subn(lambda match: f"{match[1]}\n{figures}\n{match[2]}", readme)
     assert count == 1, "README.md lacks the comments that enclose the figures"
     return updated

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import secrets
 import urllib.request
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, closing, contextmanager
@@ -16,6 +17,7 @@ from bench.options import Options
 from kvcluster import LocalCluster
 from kvcluster.testing.waiting import wait_until
 from tests.harness import BUILD, ROOT, HarnessError, packages
+from tests.harness.commands import KVCLUSTER as KVCLUSTER_COMMAND
 from tests.harness.commands import run
 from tests.harness.packages import fetch_conda_program, tool
 from tests.harness.processes import Process, free_port
@@ -29,12 +31,14 @@ ELECTION_TIMEOUT_MS = (1000, 2000)
 
 _SPARE_SEGMENTS = 2  # A node keeps this many when it is idle after a load.
 _FILL_BATCH = 5000
+_HTTP = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 
 
 @dataclass(frozen=True, slots=True)
 class Node:
     port: int
     pid: int
+    http_port: int = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -73,6 +77,15 @@ def fill(port: int, keys: int) -> None:
             connection.run([("SET", f"key:{n:012}", "v" * VALUE_BYTES) for n in numbers])
 
 
+def peer_secret(options: Options) -> dict[str, str]:
+    """Returns the flag with which nodes use TLS between them, as those of a deployment do."""
+    file = options.scratch / "peer-secret"
+    if not file.exists():
+        file.touch(mode=0o600)
+        file.write_text(secrets.token_hex(32))
+    return {"peer-secret-file": str(file)}
+
+
 @contextmanager
 def warm_cluster(
     options: Options,
@@ -88,7 +101,7 @@ def warm_cluster(
         LocalCluster(
             size,
             directory=data,
-            options=flags,
+            options={**peer_secret(options), **(flags or {})},
             election_timeout_ms=election_timeout_ms,
             faults=faults,
         ) as cluster,
@@ -120,7 +133,10 @@ def kvcluster(
         def nodes() -> list[Node]:
             leader = cluster.wait_for_leader(timeout=60)
             ids = sorted(cluster.ids, key=lambda node: node != leader)
-            return [Node(cluster.port(node), cluster.pid(node)) for node in ids]
+            return [
+                Node(cluster.port(node), cluster.pid(node), cluster._http_ports[node].number)
+                for node in ids
+            ]
 
         def crash() -> None:
             cluster.kill_all()
@@ -128,6 +144,24 @@ def kvcluster(
                 cluster.restart(node)
 
         yield Servers(nodes, crash)
+
+
+@contextmanager
+def proxy(options: Options, node: Node) -> Iterator[Node]:
+    """Runs a `kvcluster proxy` that knows only this node."""
+    with options.directory() as directory, free_port() as port, free_port() as status:
+        log = directory / "log"
+        flags = "--nodes", f"127.0.0.1:{node.port}", "--http-port", node.http_port
+
+        def is_ready() -> bool:
+            with _HTTP.open(f"http://127.0.0.1:{status}/readyz", timeout=30):
+                return True
+
+        with Process(
+            *KVCLUSTER_COMMAND, "proxy", *flags, "--listen", port, "--status", status, log=log
+        ) as process:
+            wait_until(is_ready, "the proxy", retry_on=OSError, process=process.child, logs=[log])
+            yield Node(port, process.child.pid, status)
 
 
 def current_redis() -> Path:
@@ -186,9 +220,8 @@ def etcd_version() -> str:
 
 def etcd_call(port: int, path: str, **request: str) -> Any:
     """Sends a request to etcd's JSON gateway."""
-    opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
     url = f"http://127.0.0.1:{port}/v3/{path}"
-    with opener.open(url, json.dumps(request).encode(), timeout=30) as response:
+    with _HTTP.open(url, json.dumps(request).encode(), timeout=30) as response:
         return json.load(response)
 
 

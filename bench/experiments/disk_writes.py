@@ -99,7 +99,11 @@ def _start(stack: ExitStack, options: Options, load: _Load, nodes: int) -> _Serv
         name = f"{REDIS} {redis_version(program)}"
     else:
         cluster = LocalCluster(
-            nodes, directory=data, faults=False, election_timeout_ms=ELECTION_TIMEOUT_MS
+            nodes,
+            directory=data,
+            faults=False,
+            election_timeout_ms=ELECTION_TIMEOUT_MS,
+            options=systems.peer_secret(options),
         )
         for node in cluster.ids:
             stack.enter_context(new_volume(data / f"node-{node}"))

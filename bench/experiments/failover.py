@@ -12,6 +12,7 @@ from statistics import median
 
 from bench.options import Options
 from bench.page import Section
+from bench.systems import peer_secret
 from bench.tables import TableData
 from kvcluster import LocalCluster
 from tests.harness import HarnessError
@@ -106,7 +107,9 @@ def run(options: Options) -> Section:
         # Link proxies add latency, so they are enabled only for partitions.
         with (
             options.directory() as data,
-            LocalCluster(directory=data, faults=fault == PARTITION) as cluster,
+            LocalCluster(
+                directory=data, faults=fault == PARTITION, options=peer_secret(options)
+            ) as cluster,
         ):
             outages, errors = zip(*(_trial(cluster, fault) for _ in range(trials)), strict=True)
         times = (f"{seconds * 1000:.0f}" for seconds in (median(outages), max(outages)))

@@ -4,21 +4,20 @@ from __future__ import annotations
 
 import base64
 import shlex
-from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import closing
 from dataclasses import dataclass, field
 from functools import partial
-from pathlib import Path
 from statistics import median
 
 from bench import systems
 from bench.connection import Connection
+from bench.cpu import Sample, measure
 from bench.generators import Report, bullmq, bullmq_version, etcd_benchmark, redis_benchmark
 from bench.options import Options
 from bench.page import Section
 from bench.plots import plot_ratios
-from bench.systems import ETCD, KVCLUSTER, REDIS, VALUE_BYTES, Node
+from bench.systems import ETCD, KVCLUSTER, REDIS, VALUE_BYTES
 from bench.tables import TableData, rounded, spread
 from tests.harness.servers import redis_version
 
@@ -26,11 +25,10 @@ TITLE = "Throughput"
 
 KEYS = 100_000
 QUICK_DIVISOR = 50
-_STORAGE_THREADS = ("wal-writer", "checkpointer")
 # redis-benchmark replaces this with 12 random digits. A value contains it, so that it changes.
 _RANDOM = "__rand_int__"
 _VALUE = _RANDOM.ljust(VALUE_BYTES, "v")
-_SET, _GET = f"SET key:{_RANDOM} {_VALUE}", f"GET key:{_RANDOM}"
+SET, GET = f"SET key:{_RANDOM} {_VALUE}", f"GET key:{_RANDOM}"
 _RATE_LIMITER = (
     "local n = redis.call('INCR', KEYS[1]) "
     "if n == 1 then redis.call('PEXPIRE', KEYS[1], 600000) end return n"
@@ -58,55 +56,22 @@ class Workload:
 
 
 SET_WORKLOADS = (
-    Workload("SET c=1 P=1", _SET, 4000, clients=1, depth=1, etcd_requests=1500),
-    Workload("SET c=50 P=1", _SET, 60_000, depth=1, etcd_requests=10_000),
-    Workload("SET c=50 P=16", _SET, 320_000),
+    Workload("SET c=1 P=1", SET, 4000, clients=1, depth=1, etcd_requests=1500),
+    Workload("SET c=50 P=1", SET, 60_000, depth=1, etcd_requests=10_000),
+    Workload("SET c=50 P=16", SET, 320_000),
 )
 WORKLOADS = (
     *SET_WORKLOADS,
     Workload("SET c=50 P=16, 1 kB", f"SET key:{_RANDOM} {_RANDOM.ljust(1000, 'v')}", 120_000),
-    Workload("GET c=50 P=1", _GET, 120_000, depth=1, etcd_requests=20_000),
-    Workload("GET c=50 P=1, --lease-reads", _GET, 120_000, depth=1, flags={"lease-reads": True}),
-    Workload("GET c=50 P=16", _GET, 800_000),
+    Workload("GET c=50 P=1", GET, 120_000, depth=1, etcd_requests=20_000),
+    Workload("GET c=50 P=1, --lease-reads", GET, 120_000, depth=1, flags={"lease-reads": True}),
+    Workload("GET c=50 P=16", GET, 800_000),
     Workload("HSET c=50 P=16", f"HSET hash field:{_RANDOM} {_VALUE}", 200_000),
     Workload("LPUSH c=50 P=16", f"LPUSH list {_VALUE}", 200_000),
     Workload("ZADD c=50 P=16", f"ZADD zset {_RANDOM} member:{_RANDOM}", 160_000),
     Workload("EVAL c=50 P=16", f'EVAL "{_RATE_LIMITER}" 1 key:{_RANDOM}', 160_000),
     Workload("BullMQ jobs", None, 8000),
 )
-
-
-@dataclass(frozen=True, slots=True)
-class Sample:
-    """One run. The CPU times are per operation."""
-
-    report: Report
-    loop_us: float
-    leader_us: float
-    all_nodes_us: float
-
-
-def _thread_times_ns(pid: int) -> Counter[tuple[str, str]]:
-    """Returns the CPU time of each thread, by its ID and name."""
-    times: Counter[tuple[str, str]] = Counter()
-    for task in Path(f"/proc/{pid}/task").iterdir():
-        name = (task / "comm").read_text().strip()
-        times[task.name, name] = int((task / "schedstat").read_text().split()[0])
-    return times
-
-
-def _measure(
-    nodes: Sequence[Node], load: Callable[[], Report], settle: Callable[[], None] = lambda: None
-) -> Sample:
-    """Runs the load. `settle` completes the work that the nodes have postponed."""
-    settle()
-    before = [_thread_times_ns(node.pid) for node in nodes]
-    report = load()
-    settle()
-    used = [_thread_times_ns(node.pid) - then for node, then in zip(nodes, before, strict=True)]
-    loop = max(ns for (_, name), ns in used[0].items() if name not in _STORAGE_THREADS)
-    times_ns = loop, used[0].total(), sum(node.total() for node in used)
-    return Sample(report, *(ns / 1000 / report.operations for ns in times_ns))
 
 
 def _warm_up(workload: Workload, port: int, options: Options) -> Callable[[], Report]:
@@ -117,7 +82,7 @@ def _warm_up(workload: Workload, port: int, options: Options) -> Callable[[], Re
         return partial(bullmq, port, requests, workload.clients)
     arguments = "-c", workload.clients, "-P", workload.depth, "-r", keys
     command = shlex.split(workload.command)
-    if workload.command == _GET:
+    if workload.command == GET:
         systems.fill(port, keys)
     else:
         redis_benchmark(port, requests // 2, *arguments, *command)
@@ -133,13 +98,13 @@ def _run_kvcluster(workload: Workload, options: Options) -> Sample:
                     connection.run([("EXISTS", "key")])  # Waits until all writes are applied.
                     connection.run([("SAVE",)])
 
-        return _measure(nodes, _warm_up(workload, nodes[0].port, options), checkpoint)
+        return measure(nodes, _warm_up(workload, nodes[0].port, options), checkpoint)
 
 
 def _run_redis(workload: Workload, options: Options) -> Sample:
     with systems.redis(options) as servers:
         nodes = servers.nodes()
-        return _measure(nodes, _warm_up(workload, nodes[0].port, options))
+        return measure(nodes, _warm_up(workload, nodes[0].port, options))
 
 
 def _run_etcd(workload: Workload, options: Options) -> Sample:
@@ -147,7 +112,7 @@ def _run_etcd(workload: Workload, options: Options) -> Sample:
     with systems.etcd(options) as servers:
         nodes = servers.nodes()
         port = nodes[0].port
-        if workload.command == _GET:
+        if workload.command == GET:
             key, value = (base64.b64encode(text.encode()).decode() for text in ("key", _VALUE))
             systems.etcd_call(port, "kv/put", key=key, value=value)
             arguments = ["range", "key"]
@@ -155,7 +120,7 @@ def _run_etcd(workload: Workload, options: Options) -> Sample:
             arguments = ["put", f"--key-space-size={KEYS}", f"--val-size={VALUE_BYTES}"]
         arguments.append(f"--clients={workload.clients}")
         etcd_benchmark(port, requests // 2, *arguments)
-        return _measure(nodes, partial(etcd_benchmark, port, requests, *arguments))
+        return measure(nodes, partial(etcd_benchmark, port, requests, *arguments))
 
 
 _RUNNERS = {KVCLUSTER: _run_kvcluster, REDIS: _run_redis, ETCD: _run_etcd}
@@ -177,7 +142,7 @@ def _summary(results: Mapping[str, Samples]) -> TableData:
                 title,
                 rounded(median(sample.report.per_second for sample in samples[KVCLUSTER])),
                 spread(_relative_rates(samples, REDIS)),
-                spread([ours.loop_us / redis.leader_us for ours, redis in pairs]),
+                spread([ours.loops_us[0] / redis.processes_us[0] for ours, redis in pairs]),
                 spread(_relative_rates(samples, ETCD)) if ETCD in samples else "",
             )
         )
@@ -196,9 +161,9 @@ def _details(results: Mapping[str, Samples]) -> TableData:
                     system,
                     spread([run.report.per_second for run in runs], rounded),
                     " / ".join(f"{median(values):.2f}" for values in latencies),
-                    f"{median(run.loop_us for run in runs):.1f}" if system == KVCLUSTER else "",
-                    f"{median(run.leader_us for run in runs):.1f}",
-                    f"{median(run.all_nodes_us for run in runs):.1f}",
+                    f"{median(run.loops_us[0] for run in runs):.1f}" if system == KVCLUSTER else "",
+                    f"{median(run.processes_us[0] for run in runs):.1f}",
+                    f"{median(sum(run.processes_us) for run in runs):.1f}",
                 )
             )
     header = ("workload", "system", "operations/s", "p50 / p99 / max, ms")
@@ -227,7 +192,8 @@ def _method(workloads: Sequence[Workload], options: Options) -> list[str]:
     ]
     if any(workload.etcd_requests for workload in workloads):
         method.append(
-            f"- **etcd** {systems.etcd_version()} has three members with default settings. An "
+            f"- **etcd** {systems.etcd_version()} has three members with default settings, and "
+            "thus no TLS. An "
             "acknowledged write is on disk on two members. Reads are linearizable. The load comes "
             "from etcd's `benchmark` tool, whose clients share one connection and read one key."
         )

@@ -1,4 +1,4 @@
-"""The load generator of the benchmarks measures what it claims to."""
+"""The benchmarks measure and report what they claim to."""
 
 import socket
 import time
@@ -14,6 +14,8 @@ from bench import systems
 from bench.experiments.latency import percentiles_ms
 from bench.load import Load, drive, gets, saturate, sets
 from bench.options import Options
+from bench.readme import with_figures
+from bench.tables import parse_rows
 from tests.harness import HarnessError
 from tests.harness.resp import Connection
 
@@ -86,3 +88,36 @@ def test_replicated_redis_syncs_everywhere_and_waits_once_per_batch(tmp_path: Pa
 def test_percentiles() -> None:
     seconds = [ms / 1000 for ms in range(1000, 0, -1)]
     assert percentiles_ms(seconds, 0.99, 0.999, 1) == "990.0 / 999.0 / 1000.0"
+
+
+def test_each_row_of_the_readme_has_the_figures_of_one_run() -> None:
+    page = """
+## Throughput
+
+| workload | operations/s | relative to Redis | loop/Redis | relative to etcd |
+| SET c=1 P=1 | 1,000 | 0.11 (0.10-0.12) | 9 | 1.10 (1.00-1.20) |
+
+- **Redis** 7.0 is one server.
+- **etcd** 3.7 has three members.
+
+## Through proxies
+
+| workload | operations/s | relative to Redis | relative to direct |
+| SET c=50, leader | 9 | 9 | 9 |
+| SET c=50, follower | 2,000 | 0.22 (0.20-0.24) | 9 |
+
+## Replicated Redis
+
+| workload | kvcluster, operations/s | Replicated Redis, operations/s | ratio |
+| SET c=1 P=1 | 3,000 (2,900-3,100) | 9 | 3.30 (3.00-3.60) |
+
+- **Replicated Redis** 8.8 is a primary.
+"""
+    readme = with_figures("<!-- `./dev bench` writes these figures. -->\n\n<!-- End", page)
+    assert [row[1:] for row in parse_rows(readme.replace("\N{MULTIPLICATION SIGN}", ""))] == [
+        ["Operations/s", "vs. Redis 7.0", "vs. etcd 3.7"],
+        ["1,000", "0.11", "1.10"],
+        ["2,000", "0.22", ""],
+        ["Operations/s", "vs. Replicated Redis 8.8"],
+        ["3,000", "3.30"],
+    ]
