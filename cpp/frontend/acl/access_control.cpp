@@ -31,9 +31,9 @@ PasswordHashes configured_passwords(const settings::NodeOptions& options) {
 
 void AccessControl::refresh(const kv::StateMachine* state) {
   if (users_ != nullptr && (state == nullptr || state->users() == users_)) return;
-  users_ = state != nullptr ? state->users()
-                            : std::make_shared<const kv::UserMap>(
-                                  kv::UserMap{{Bytes(kv::kDefaultUser), kv::default_user()}});
+  const auto previous = std::exchange(
+      users_, state != nullptr ? state->users() : std::make_shared<const kv::UserMap>());
+  if (previous != nullptr && users_->extends(*previous)) return;  // no login is affected
   update_default_user();
   std::erase_if(permissions_, [this](const auto& cached) {
     const kv::User* const user = find(cached.first);

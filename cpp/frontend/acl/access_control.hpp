@@ -41,10 +41,10 @@ class AccessControl {
   void distrust_until(std::optional<Index> index) { distrusted_until_ = index; }
   [[nodiscard]] std::optional<Index> distrusted_until() const { return distrusted_until_; }
   [[nodiscard]] bool is_distrusted(const kv::User& user) const;
-  // Returns true if the users have changed since the last call. The caller must then notify every
-  // Login.
+  // Returns true if a user was changed or deleted since the last call. The caller must then notify
+  // every Login.
   [[nodiscard]] bool take_changed() { return std::exchange(changed_, false); }
-  // Increases whenever refresh() loads other users.
+  // Increases whenever refresh() finds such a change.
   [[nodiscard]] std::uint64_t generation() const { return generation_; }
 
   // Whether this node has failed to find a leader, and has applied nothing since.

@@ -6,6 +6,7 @@
 #include <utility>
 #include <vector>
 
+#include "base/check.hpp"
 #include "base/integer.hpp"
 #include "base/mutant.hpp"
 
@@ -15,16 +16,6 @@ namespace {
 constexpr BytesView kUserChanged =
     "NOPERM the user was changed or deleted while this command was in progress. The command was "
     "not applied.";
-
-Bytes serialize_users(const UserMap& users) {
-  Bytes text;
-  for (const auto& [name, user] : users) {
-    text += fmt::format("user {} {} {} {} {}\n", name, user.created_at.value(),
-                        user.selectors_changed_at.value(), user.credentials_changed_at.value(),
-                        describe(user));
-  }
-  return text;
-}
 
 std::vector<BytesView> split_user_line(BytesView line) {
   std::vector<BytesView> words;
@@ -42,8 +33,55 @@ std::unexpected<Error> malformed_users() {
 
 }  // namespace
 
+UserMap::Rows::const_iterator UserMap::lower_bound(BytesView name) const {
+  return std::ranges::lower_bound(rows_, name, {},
+                                  [](const auto& row) { return BytesView(row->entry.first); });
+}
+
+UserMap::Iterator UserMap::find(BytesView name) const {
+  const Iterator found{lower_bound(name)};
+  return found != end() && found->first == name ? found : end();
+}
+
+const User& UserMap::at(BytesView name) const {
+  const Iterator found = find(name);
+  KV_CHECK(found != end(), "the user must exist");
+  return found->second;
+}
+
+void UserMap::assign(BytesView name, User user) {
+  Bytes line = fmt::format("user {} {} {} {} {}\n", name, user.created_at.value(),
+                           user.selectors_changed_at.value(), user.credentials_changed_at.value(),
+                           describe(user));
+  auto row = std::make_shared<const Row>(Row{{Bytes(name), std::move(user)}, std::move(line)});
+  if (contains(name)) erase(find(name));
+  rows_.insert(lower_bound(name), std::move(row));
+}
+
+bool UserMap::extends(const UserMap& earlier) const {
+  auto next = earlier.rows_.begin();
+  for (const auto& row : rows_) {
+    if (next != earlier.rows_.end() && *next == row) ++next;
+  }
+  return next == earlier.rows_.end();
+}
+
+Bytes UserMap::serialize() const {
+  std::size_t bytes = 0;
+  for (const auto& row : rows_) bytes += row->line.size();
+  Bytes text;
+  text.reserve(bytes);
+  for (const auto& row : rows_) text += row->line;
+  return text;
+}
+
+bool UserMap::operator==(const UserMap& other) const {
+  return std::ranges::equal(rows_, other.rows_,
+                            [](const auto& a, const auto& b) { return a->entry == b->entry; });
+}
+
 bool Users::replace(UserMap users) {
-  Bytes text = serialize_users(users);
+  Bytes text = users.serialize();
   if (text.size() > kMaxBytes) return false;
   if (!text_.empty()) hash_.remove(StatePart::kUsers, text_);
   hash_.add(StatePart::kUsers, text);
@@ -84,7 +122,7 @@ Reply Users::set_user(Index index, BytesView name, std::span<const BytesView> ru
   user.selectors_changed_at = permissions_kept ? old.selectors_changed_at : index;
   user.credentials_changed_at = logins_kept ? old.credentials_changed_at : index;
   UserMap users = *all_;
-  users.insert_or_assign(Bytes(name), std::move(user));
+  users.assign(name, std::move(user));
   if (replace(std::move(users))) return Reply::ok();
   return too_large_error();
 }
@@ -121,7 +159,7 @@ Reply Users::remove(std::span<const BytesView> names) {
 }
 
 Result<std::shared_ptr<const UserMap>> Users::parse(BytesView text) {
-  UserMap users = {{Bytes(kDefaultUser), default_user()}};
+  UserMap users;
   while (!text.empty()) {
     const std::size_t end = text.find('\n');
     if (end == BytesView::npos) return malformed_users();
@@ -140,7 +178,7 @@ Result<std::shared_ptr<const UserMap>> Users::parse(BytesView text) {
       if (!number || *number < 0) return malformed_users();
       *index = Index(static_cast<std::uint64_t>(*number));
     }
-    users.insert_or_assign(Bytes(words[1]), std::move(user));
+    users.assign(words[1], std::move(user));
   }
   return std::make_shared<const UserMap>(std::move(users));
 }

@@ -4,10 +4,10 @@
 // Thread-safety: none; one owner.
 #pragma once
 
-#include <functional>
-#include <map>
 #include <memory>
 #include <span>
+#include <utility>
+#include <vector>
 
 #include "base/bytes.hpp"
 #include "base/feature_level.hpp"
@@ -18,8 +18,46 @@
 
 namespace kvcluster::kv {
 
-// Users by name. Always contains `default`.
-using UserMap = std::map<Bytes, User, std::less<>>;
+// Users by name. Always contains `default`. Copies share the users, so a copy is cheap.
+class UserMap {
+  struct Row {
+    std::pair<Bytes, User> entry;
+    Bytes line;  // the serialized user
+  };
+  using Rows = std::vector<std::shared_ptr<const Row>>;
+
+ public:
+  struct Iterator {
+    const std::pair<Bytes, User>& operator*() const { return (*row)->entry; }
+    const std::pair<Bytes, User>* operator->() const { return &**this; }
+    void operator++() { ++row; }
+    bool operator==(const Iterator&) const = default;
+
+    Rows::const_iterator row;
+  };
+
+  UserMap() { assign(kDefaultUser, default_user()); }
+
+  void assign(BytesView name, User user);
+  void erase(Iterator user) { rows_.erase(user.row); }
+
+  [[nodiscard]] Iterator begin() const { return {rows_.begin()}; }
+  [[nodiscard]] Iterator end() const { return {rows_.end()}; }
+  [[nodiscard]] Iterator find(BytesView name) const;
+  [[nodiscard]] bool contains(BytesView name) const { return find(name) != end(); }
+  // Requires: contains(name).
+  [[nodiscard]] const User& at(BytesView name) const;
+  [[nodiscard]] std::size_t size() const { return rows_.size(); }
+  // Returns true if this map was made from a copy of `earlier` only by adding users.
+  [[nodiscard]] bool extends(const UserMap& earlier) const;
+  [[nodiscard]] Bytes serialize() const;
+  bool operator==(const UserMap& other) const;
+
+ private:
+  [[nodiscard]] Rows::const_iterator lower_bound(BytesView name) const;
+
+  Rows rows_;  // sorted by name
+};
 
 class Users {
  public:
@@ -60,8 +98,7 @@ class Users {
 
   StateChecksum& hash_;
   Bytes& text_;
-  std::shared_ptr<const UserMap> all_ =
-      std::make_shared<const UserMap>(UserMap{{Bytes(kDefaultUser), default_user()}});
+  std::shared_ptr<const UserMap> all_ = std::make_shared<const UserMap>();
 };
 
 }  // namespace kvcluster::kv

@@ -13,7 +13,6 @@ DryRun::DryRun(Table& table, const StateChecksum& hash, Keyspace& keyspace, cons
     : overlay_(table, keyspace.meter()),
       hash_(hash.counting_copy()),
       keyspace_(keyspace, overlay_, hash_),
-      users_text_(meta.users),
       index_(meta.index),
       time_(meta.time),
       wall_offset_(meta.wall_offset),

@@ -145,6 +145,19 @@ TEST_F(UsersTest, SurviveFlushAndCheckpoint) {
   EXPECT_EQ(restored.recompute_state_digest(), restored.digests().state);
 }
 
+// The state checksum covers this text, so it must not differ between releases.
+TEST_F(UsersTest, SerializedInTheOrderOfTheirNames) {
+  const std::uint64_t first = machine.state.applied().next().value();
+  acl_setuser("eve", {});
+  acl_setuser("bob", {});
+  acl_setuser("eve", {"on"});
+  const Bytes text = machine.state.users()->serialize();
+  const Bytes bob = "user bob " + std::to_string(first + 1) + " 0 0 off resetchannels -@all\n";
+  EXPECT_TRUE(text.starts_with(bob + "user default 0 0 0 on nopass ~* &* +@all\nuser eve "));
+  EXPECT_TRUE(text.ends_with(" on resetchannels -@all\n"));
+  EXPECT_EQ(std::ranges::count(text, '\n'), 3);
+}
+
 TEST_F(UsersTest, TotalSizeLimit) {
   const Words rules = {"~" + std::string(1024, 'a'), "~" + std::string(1023, 'a')};
   std::string reply = "+OK";

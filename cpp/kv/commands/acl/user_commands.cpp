@@ -1,6 +1,7 @@
 #include "kv/commands/acl/user_commands.hpp"
 
 #include <algorithm>
+#include <set>
 
 #include "kv/acl/users.hpp"
 #include "kv/commands/command_table.hpp"
@@ -19,9 +20,9 @@ Reply acl_setuser(const WriteContext& context, const Request& request) {
 Reply acl_deluser(const WriteContext& context, const Request& request) {
   const auto before = context.users.all();
   Reply reply = context.users.remove(request.args);
-  for (const auto& [name, user] : *before) {
-    if (!context.users.all()->contains(name))
-      context.keyspace.sessions().expire_user(user.created_at);
+  for (const BytesView name : std::set<BytesView>(request.args.begin(), request.args.end())) {
+    if (before->contains(name) && !context.users.all()->contains(name))
+      context.keyspace.sessions().expire_user(before->at(name).created_at);
   }
   return reply;
 }
