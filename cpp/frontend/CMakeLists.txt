@@ -54,6 +54,7 @@ kv_layer(frontend
     connection/watcher.cpp
     handler/local_command.cpp
     hash_slot.cpp
+    listeners/change_index.cpp
     listeners/key_watches.cpp
     listeners/master_switch.cpp
     listeners/subscriber_counts.cpp

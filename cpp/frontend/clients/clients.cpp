@@ -73,7 +73,6 @@ std::size_t Clients::on_input(std::uint64_t id, BytesView bytes) {
   ConnectedClient& client = *found;
   client.last_used = ++lru_clock_;
   client.socket->schedule_flush();
-  const std::uint64_t watches = parts_.listeners.watches.added();
   outages_.on_input(client);
   const std::size_t consumed = client.flow == Flow::kBuffering ? 0 : client.connection.feed(bytes);
   if (consumed < bytes.size()) {
@@ -82,7 +81,6 @@ std::size_t Clients::on_input(std::uint64_t id, BytesView bytes) {
   } else {
     client.throttled_since = Instant::max();
   }
-  if (parts_.listeners.watches.added() != watches) waiting_.schedule_push_changes();
   if (client.connection.client().rdb.source && !client.connection.queue().empty())
     rdb_transfers_.add(id);
   after_progress(client);

@@ -10,12 +10,14 @@ namespace {
 
 // A watcher receives no more changes while this much output is unsent.
 constexpr std::size_t kMaxWatchOutput = std::size_t{256} << 10U;
-// Maximum number of changes scanned for all watchers per event loop iteration (about 0.5 ms).
+// Maximum number of changes that all watchers read per event loop iteration (about 0.5 ms).
 constexpr std::size_t kWatchBudget = std::size_t{1} << 14U;
 constexpr auto kPushDelay = std::chrono::milliseconds(1);
 constexpr auto kProgressInterval = std::chrono::seconds(1);
 // How often blocked commands check that the cluster is still available.
 constexpr auto kWaitCheckInterval = std::chrono::milliseconds(100);
+// A change is overdue after at most two such intervals and two checks, which add up to a second.
+constexpr auto kOverdueInterval = std::chrono::milliseconds(400);
 
 // A client may write on one connection and cache on another, so invalidations are sent before the
 // replies to other connections. `unsent` is the size of the output before the invalidations.
@@ -43,7 +45,7 @@ void WaitingClients::poll(Instant now) {
   if (std::exchange(serve_scheduled_, false)) serve_blocked();
   if (now >= push_deadline_) {
     push_deadline_ = Instant::max();
-    push_changes(/*notify_progress=*/false);
+    push_changes(Push::kWithinBudget);
   }
   if (now < wait_deadline_) return;
   wait_deadline_ = Instant::max();
@@ -65,7 +67,7 @@ void WaitingClients::on_entries_applied() {
   // Invalidations must leave together with the replies to the writes that caused them.
   const KeyWatches& watches = parts_.listeners.watches;
   if (watches.has_tracking() || (!watches.empty() && push_deadline_ == Instant::max()))
-    push_changes(/*notify_progress=*/false);
+    push_changes(Push::kWithinBudget);
   serve_blocked();
 }
 
@@ -114,6 +116,7 @@ void WaitingClients::unblock() {
 }
 
 void WaitingClients::schedule_wait_check() {
+  if (parts_.listeners.watches.index().take_rewound()) schedule_push_changes();
   if (parts_.key_waits.empty() && parts_.listeners.watches.empty()) return;
   const Instant due =
       std::min(parts_.key_waits.next_deadline(), parts_.view.now() + kWaitCheckInterval);
@@ -126,7 +129,11 @@ void WaitingClients::check_waits() {
   const Instant now = view.now();
   const bool notify_progress = now >= next_progress_notification_;
   if (notify_progress) next_progress_notification_ = now + kProgressInterval;
-  if (!parts_.listeners.watches.empty()) push_changes(notify_progress);
+  if (now >= next_overdue_at_ && view.changes() != nullptr) {
+    next_overdue_at_ = now + kOverdueInterval;
+    parts_.listeners.watches.overdue = std::exchange(next_overdue_, view.changes()->last());
+  }
+  push_changes(notify_progress ? Push::kProgress : Push::kOverdue);
   if (notify_progress) {  // The output of a blocked stream tells its proxy the applied index.
     ConnectionIds streams = waits.all();
     std::erase_if(streams,
@@ -157,16 +164,22 @@ void WaitingClients::check_waits() {
 // --- watchers ---
 
 // Changes that a slow client has not read yet stay in the node::ChangeRing.
-void WaitingClients::push_changes(bool notify_progress) {
+void WaitingClients::push_changes(Push push) {
   const node::ChangeRing* const ring = parts_.view.changes();
   if (ring == nullptr) return;
   bool caught_up = true;
   std::size_t budget = kWatchBudget;
-  ConnectionIds connections = parts_.listeners.watches.connections();
+  const bool notify_progress = push == Push::kProgress;
+  ChangeIndex& index = parts_.listeners.watches.index();
+  index.scan(*ring);
+  ConnectionIds connections = notify_progress
+                                  ? parts_.listeners.watches.connections()
+                                  : ConnectionIds(index.pending().begin(), index.pending().end());
   std::ranges::rotate(connections, std::ranges::lower_bound(connections, push_first_));
   for (const std::uint64_t id : connections) {
+    if (budget == 0 && push == Push::kWithinBudget) break;
     ConnectedClient* const client = host_.find(id);
-    if (client == nullptr || (budget == 0 && !notify_progress)) continue;
+    if (client == nullptr) continue;
     const std::size_t unsent = client->connection.queue().output_bytes();
     if (unsent >= kMaxWatchOutput) continue;
     client->socket->schedule_flush();

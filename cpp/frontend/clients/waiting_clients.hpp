@@ -39,9 +39,6 @@ class WaitingClients {
   void schedule_serve_blocked();
   // Executes pending CLIENT UNBLOCK commands.
   void unblock();
-  // Schedules sending changes to watchers in a later event loop iteration, so that a backlog cannot
-  // stall the loop.
-  void schedule_push_changes();
   // Delivers the redirected invalidations, which are charged to no connection until then.
   void push_redirected();
 
@@ -57,8 +54,16 @@ class WaitingClients {
   void check_waits();
   // Returns the available elements, without those that PopTurns leaves for other nodes.
   [[nodiscard]] std::uint64_t unreserved_elements(const kv::AwaitedKey& key);
-  // If `notify_progress` is set, KV.WATCH clients also receive the revision they have reached.
-  void push_changes(bool notify_progress);
+  // Each kind of push also does the work of those before it.
+  enum class Push : std::uint8_t {
+    kWithinBudget,
+    kOverdue,   // invalidates all keys of the tracking clients that lag too far
+    kProgress,  // tells KV.WATCH clients the revision that they have reached
+  };
+  void push_changes(Push push);
+  // Schedules sending changes to watchers in a later event loop iteration, so that a backlog cannot
+  // stall the loop.
+  void schedule_push_changes();
 
   ClientHost& host_;
   Parts& parts_;
@@ -67,6 +72,8 @@ class WaitingClients {
   Instant push_deadline_ = Instant::max();  // for push_changes()
   std::uint64_t push_first_ = 0;            // the connection that is served first
   Instant next_progress_notification_{};
+  Instant next_overdue_at_{};
+  Index next_overdue_;  // becomes KeyWatches::overdue at that time
   bool serve_scheduled_ = false;
   std::set<kv::AwaitedKey> reserved_keys_;  // check_waits() serves them again
 };

@@ -121,6 +121,7 @@ void track_script_reads(KeyWatches& watches, std::size_t max_keys, const ClientS
       tracked->track(key, reply, max_keys);
     }
   }
+  tracked->reader.rewind();  // the keys may have changed before the index had them
 }
 
 void track_replay(const CommandCall& call, BytesView request, KeyWatches& watches) {
@@ -163,21 +164,21 @@ void push_redirected_invalidation(const ClientState& client, ReplyQueue& queue,
 bool push_invalidations(const PushBatch& batch, KeyWatch& watch, const Blocker& blocker) {
   kv::Meter meter = unlimited_meter(batch.view);
   TrackedKeys& tracked = *watch.tracked;
+  ChangeReader& reader = *watch.reader;
   // RESP2 has no pushes, so invalidations wait for HELLO 3.
   if (batch.client.version == wire::RespVersion::kResp2 && tracked.tracking.redirect == 0)
     return true;
   tracked.own_revisions.erase(tracked.own_revisions.begin(),
-                              tracked.own_revisions.lower_bound(watch.cursor.next));
+                              tracked.own_revisions.lower_bound(reader.cursor.next));
   std::vector<ChangedKey> changed;
-  while (watch.cursor.next <= batch.ring.last()) {
+  while (reader.cursor.next <= batch.ring.last()) {
     // A pending script may still report keys that it read before these changes.
     if (tracked.replies.empty() && tracked.tracking.prefixes.empty() && !tracked.invalidate_all &&
         batch.queue.empty()) {
-      watch.cursor = {.next = batch.ring.last().next()};
+      reader.cursor = {.next = batch.ring.last().next()};
       return true;
     }
-    if (batch.is_exhausted()) return false;
-    if (tracked.fence_revision < watch.cursor.next) {
+    if (tracked.fence_revision < reader.cursor.next) {
       tracked.fence_revision = batch.ring.last();
       tracked.fence_reply = batch.queue.next_number();
     }
@@ -186,23 +187,28 @@ bool push_invalidations(const PushBatch& batch, KeyWatch& watch, const Blocker& 
       tracked.fence_reply = std::min(tracked.fence_reply, batch.queue.first_unsent());
     bool must_wait = batch.queue.first_unsent() < tracked.fence_reply;
     if (mutated(Mutant::kInvalidationOvertakes)) must_wait = false;
-    if (must_wait) return false;
-    if (std::exchange(tracked.invalidate_all, false) || watch.cursor.next < batch.ring.oldest()) {
+    if (must_wait) return reader.is_idle() && !tracked.invalidate_all;
+    if (!tracked.invalidate_all) reader.skip(tracked.fence_revision);
+    if (reader.cursor.next > tracked.fence_revision) continue;
+    const bool is_overdue = batch.budget == 0 && reader.cursor.next <= batch.watches.overdue;
+    if (batch.is_exhausted() && !is_overdue) return false;
+    if (std::exchange(tracked.invalidate_all, false) || is_overdue ||
+        reader.cursor.next < batch.ring.oldest()) {
       send_invalidation(batch, tracked, kv::Reply::nil());
       tracked.untrack_all();
-      watch.cursor = {.next = tracked.fence_revision.next()};
+      reader.cursor = {.next = tracked.fence_revision.next()};
       continue;
     }
-    const node::ChangeRing::Cursor before = watch.cursor;
+    const node::ChangeRing::Cursor before = reader.cursor;
     changed.clear();
-    const auto revision = batch.ring.read(watch.cursor, [&](const kv::Change& change) {
+    const auto revision = batch.ring.read(reader.cursor, [&](const kv::Change& change) {
       batch.budget -= std::min<std::size_t>(batch.budget, 1);
       if (tracked.may_be_stale(change.key) &&
           is_visible(batch.client.permissions.get(), change.key, meter))
         changed.push_back({Bytes(change.key), is_caused_by_request(change)});
     });
     if (revision && *revision > tracked.fence_revision) {  // applied after the fence was set
-      watch.cursor = before;
+      reader.cursor = before;
       tracked.fence_revision = Index{};
       continue;
     }

@@ -106,7 +106,7 @@ Status start_tracking(const CommandCall& call, ClientRegistry& registry, Listene
   if (is_broadcast && tracking.prefixes.empty()) tracking.prefixes.emplace();
   const node::ChangeRing* const ring = call.view.changes();
   if (ring == nullptr) return invalid_argument("TRYAGAIN this node's state is being repaired");
-  listeners.watches.track(call.client.id, ring->last().next(), std::move(tracking));
+  listeners.watches.track(call.client.id, *ring, std::move(tracking));
   return {};
 }
 

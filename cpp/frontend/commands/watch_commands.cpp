@@ -46,7 +46,7 @@ void run_kv_watch(const CommandCall& call, Listeners& listeners) {
                     "then watch from the current revision.",
                     from.value(), ring->last().value()));
   }
-  watches.add(call.client.id, prefix, from, call.client.database);
+  watches.add(call.client.id, *ring, prefix, from, call.client.database);
   call.send(kv::Reply::integer(static_cast<std::int64_t>(from.value())));
 }
 

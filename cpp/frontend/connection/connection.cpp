@@ -35,6 +35,7 @@ Connection::~Connection() {
 
 std::size_t Connection::feed(BytesView input) {
   pops_.on_output();
+  if (client_.tracking_enabled && queue_.empty()) watcher_.skip_unrelated_changes();
   return pipeline_.feed(input);
 }
 

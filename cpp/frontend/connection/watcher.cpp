@@ -68,10 +68,16 @@ void append_unwatch(BytesView prefix, Index next, BytesView text, Bytes& out) {
   wire::encode_bulk(text, out);
 }
 
+bool is_idle(const KeyWatch& watch, std::size_t max_keys) {
+  return watch.reader->is_idle() && (!watch.tracked || (!watch.tracked->invalidate_all &&
+                                                        watch.tracked->replies.size() <= max_keys));
+}
+
 }  // namespace
 
 bool Watcher::push_changes(const node::ChangeRing& ring, std::size_t max_bytes, std::size_t& budget,
                            bool notify_progress) {
+  watches_.index().scan(ring);
   std::vector<KeyWatch>& watches = watches_.of(client_.id);
   if (client_.is_closing()) watches.clear();
   Bytes& out = queue_.between_replies();
@@ -80,31 +86,42 @@ bool Watcher::push_changes(const node::ChangeRing& ring, std::size_t max_bytes, 
       budget};
   bool caught_up = true;
   // Serve the oldest cursor first, so that a busy prefix cannot starve the others.
-  std::ranges::sort(watches, {}, [](const KeyWatch& watch) { return watch.cursor.next; });
+  std::ranges::sort(watches, {}, [](const KeyWatch& watch) { return watch.reader->cursor.next; });
   std::erase_if(watches, [&](KeyWatch& watch) {
     if (watch.tracked != nullptr) {
       caught_up = push_invalidations(batch, watch, blocker_) && caught_up;
       return false;
     }
+    watch.reader->skip();
     if (mutated(Mutant::kWatchSkipsChanges)) {
-      if (watch.cursor.next < ring.oldest()) watch.cursor = {.next = ring.oldest()};
+      if (watch.reader->cursor.next < ring.oldest()) watch.reader->cursor = {.next = ring.oldest()};
     }
-    if (watch.cursor.next < ring.oldest()) {
-      const std::string text = compacted_error(watch.cursor.next, ring.oldest());
+    if (watch.reader->cursor.next < ring.oldest()) {
+      const std::string text = compacted_error(watch.reader->cursor.next, ring.oldest());
       limit_hits_.add(client_.hit(LimitKind::kWatchHistory, text, "kv.watch"));
       append_unwatch(watch.prefix, ring.oldest(), text, out);
       return true;
     }
     caught_up = push_prefix(batch, watch) && caught_up;
-    const Index last_scanned(watch.cursor.next.value() - 1);
+    const Index last_scanned(watch.reader->cursor.next.value() - 1);
     if (notify_progress && watch.reported < last_scanned && out.size() < batch.max_output) {
       append_push(watch.prefix, last_scanned, 0, {}, out);
       watch.reported = last_scanned;
     }
     return false;
   });
+  const std::size_t max_keys = view_.options().client_limits.max_tracked_keys;
+  if (std::ranges::all_of(watches, [&](const KeyWatch& watch) { return is_idle(watch, max_keys); }))
+    watches_.index().settle(client_.id);
   if (watches.empty()) watches_.remove(client_.id);
   return caught_up;
+}
+
+void Watcher::skip_unrelated_changes() {
+  const TrackedKeys* const tracked = watches_.tracked(client_.id);
+  if (tracked == nullptr || tracked->invalidate_all || view_.changes() == nullptr) return;
+  watches_.index().scan(*view_.changes());
+  tracked->reader.skip();
 }
 
 void Watcher::push_invalidations_through(Index revision, std::uint64_t reply) {
@@ -116,9 +133,11 @@ void Watcher::push_invalidations_through(Index revision, std::uint64_t reply) {
       push_redirected_invalidation(client_, queue_, kv::Reply::nil());
     return;
   }
+  watches_.index().scan(*ring);
   for (KeyWatch& watch : watches_.of(client_.id)) {
     // An overflow has forgotten the keys of the pending replies, so it must follow them.
-    if (!watch.tracked || watch.tracked->invalidate_all || watch.cursor.next > revision) continue;
+    if (!watch.tracked || watch.tracked->invalidate_all || watch.reader->cursor.next > revision)
+      continue;
     if (queue_.first_unsent() < watch.tracked->after_last_replay) continue;
     watch.tracked->fence_revision = revision;
     watch.tracked->fence_reply = queue_.first_unsent();
@@ -130,12 +149,13 @@ void Watcher::push_invalidations_through(Index revision, std::uint64_t reply) {
 }
 
 bool Watcher::push_prefix(const PushBatch& batch, KeyWatch& watch) {
-  if (watch.cursor.next > batch.ring.last()) return true;
   Bytes changes;
   for (std::size_t i = 0; i < kMaxRevisionsPerBatch; ++i) {
+    watch.reader->skip();
+    if (watch.reader->cursor.next > batch.ring.last()) return true;
     if (batch.is_exhausted()) return false;
     std::size_t count = 0;
-    const auto revision = batch.ring.read(watch.cursor, [&](const kv::Change& change) {
+    const auto revision = batch.ring.read(watch.reader->cursor, [&](const kv::Change& change) {
       charge(change, watch.prefix, batch.budget);
       if (change.database != watch.database || !change.key.starts_with(watch.prefix)) return;
       append_change(change, changes);
@@ -157,13 +177,15 @@ void Watcher::enforce_permissions() {
     if (watch.tracked != nullptr) {
       watch.tracked->invalidate_all = true;
       watch.tracked->fence_revision = Index{};
+      watch.reader->wake();
       return false;
     }
     const BytesView args[] = {"kv.watch", watch.prefix};
     kv::Meter meter = unlimited_meter(view_);
     const auto denial = client_.permissions->check(*find_local_command(args[0]), args, meter);
     if (!denial) return false;
-    append_unwatch(watch.prefix, watch.cursor.next, denial_message(*denial),
+    watch.reader->skip();
+    append_unwatch(watch.prefix, watch.reader->cursor.next, denial_message(*denial),
                    queue_.between_replies());
     return true;
   });

@@ -34,6 +34,9 @@ class Watcher {
   // on. Does nothing while an earlier reply is pending. Requires: tracking is enabled, and those
   // replies show the state at `revision` or a later one.
   void push_invalidations_through(Index revision, std::uint64_t reply);
+  // Moves the cursor of CLIENT TRACKING forward, so that the changes before a script do not
+  // invalidate the keys that it reads. Requires: no reply is pending.
+  void skip_unrelated_changes();
   // Ends forbidden watches and invalidates all tracked keys. Requires: a restricted user.
   void enforce_permissions();
 

@@ -10,11 +10,15 @@ namespace kvcluster::frontend {
 
 void TrackedKeys::track(BytesView key, std::uint64_t reply, std::size_t limit) {
   if (replies.size() >= limit + kMaxToEvict) overflow();
-  const auto [it, is_new] = replies.try_emplace(Bytes(key), reply, reply);
-  if (is_new) key_bytes += key.size();
+  const auto [it, is_new] = replies.try_emplace(Bytes(key));
+  if (is_new) {
+    key_bytes += key.size();
+    reader.follow_key(it->first, it->second.interest);
+  }
   // A script reports its keys with its reply, when later commands may have tracked them already.
-  it->second = {.first = std::min(it->second.first, reply),
-                .last = std::max(it->second.last, reply)};
+  it->second.first = std::min(it->second.first, reply);
+  it->second.last = std::max(it->second.last, reply);
+  if (replies.size() > limit) reader.wake();
 }
 
 void TrackedKeys::overflow() {
@@ -22,6 +26,7 @@ void TrackedKeys::overflow() {
   key_bytes = 0;
   invalidate_all = true;
   fence_revision = Index{};  // sent after all pending replies
+  reader.wake();
 }
 
 bool TrackedKeys::tracks_next_read() const {
@@ -81,12 +86,13 @@ void TrackedKeys::untrack_all() {
   });
 }
 
-void KeyWatches::add(std::uint64_t connection, BytesView prefix, Index from,
-                     kv::Database database) {
-  ++added_;
+void KeyWatches::add(std::uint64_t connection, const node::ChangeRing& ring, BytesView prefix,
+                     Index from, kv::Database database) {
+  auto reader = std::make_unique<ChangeReader>(index_, ring, connection, from);
+  reader->follow_prefix(prefix);
   by_connection_[connection].push_back({.prefix = Bytes(prefix),
-                                        .cursor = {.next = from},
-                                        .reported = Index(from.value() - 1),
+                                        .reader = std::move(reader),
+                                        .reported = from.prev(),
                                         .database = database});
 }
 
@@ -122,16 +128,17 @@ void KeyWatches::stop_tracking(std::uint64_t connection) {
   remove_if(connection, [](const KeyWatch& watch) { return watch.tracked != nullptr; });
 }
 
-void KeyWatches::track(std::uint64_t connection, Index from, Tracking tracking) {
+void KeyWatches::track(std::uint64_t connection, const node::ChangeRing& ring, Tracking tracking) {
   TrackedKeys* keys = tracked(connection);
   if (keys == nullptr) {
     KeyWatch& watch = by_connection_[connection].emplace_back();
-    watch.cursor = {.next = from};
-    watch.tracked = std::make_unique<TrackedKeys>();
+    watch.reader = std::make_unique<ChangeReader>(index_, ring, connection, ring.last().next());
+    watch.tracked = std::make_unique<TrackedKeys>(*watch.reader);
     keys = watch.tracked.get();
     tracking_.insert(connection);
   }
   keys->caching = false;
+  for (const Bytes& prefix : tracking.prefixes) keys->reader.follow_prefix(prefix);
   keys->tracking = std::move(tracking);
 }
 
@@ -168,13 +175,13 @@ std::size_t KeyWatches::memory_bytes(std::uint64_t connection) const {
   if (found == by_connection_.end()) return 0;
   std::size_t bytes = found->second.capacity() * sizeof(KeyWatch);
   for (const KeyWatch& watch : found->second) {
-    bytes += watch.prefix.size();
+    bytes += 2 * watch.prefix.size() + watch.reader->memory_bytes();
     if (watch.tracked == nullptr) continue;
     const std::size_t entries = watch.tracked->replies.size() +
                                 watch.tracked->own_revisions.size() +
                                 watch.tracked->tracking.prefixes.size();
     bytes += entries * TrackedKeys::kEntryBytes + watch.tracked->key_bytes +
-             watch.tracked->tracking.prefix_bytes + watch.tracked->last_evicted.capacity();
+             2 * watch.tracked->tracking.prefix_bytes + watch.tracked->last_evicted.capacity();
   }
   return bytes;
 }

@@ -8,6 +8,7 @@
 #include <functional>
 #include <map>
 #include <memory>
+#include <optional>
 #include <set>
 #include <string>
 #include <utility>
@@ -15,8 +16,8 @@
 
 #include "base/bytes.hpp"
 #include "base/ids.hpp"
+#include "frontend/listeners/change_index.hpp"
 #include "kv/reply.hpp"
-#include "node/change_ring.hpp"
 
 namespace kvcluster::frontend {
 
@@ -42,12 +43,15 @@ struct Tracking {
 struct TrackedKeys {
   // If the limit is exceeded by this many keys, all keys are invalidated at once.
   static constexpr std::size_t kMaxToEvict = 100'000;
-  static constexpr std::size_t kEntryBytes = 128;  // overhead per map entry
+  static constexpr std::size_t kEntryBytes = 192;  // overhead per key, here and in the index
 
   struct ReplyRange {  // reply numbers, inclusive
-    std::uint64_t first;
-    std::uint64_t last;
+    std::uint64_t first = UINT64_MAX;
+    std::uint64_t last = 0;
+    std::optional<ChangeReader::Interest> interest;
   };
+
+  explicit TrackedKeys(ChangeReader& changes) : reader(changes) {}
 
   // Tracks a key whose value may be in reply number `reply`.
   void track(BytesView key, std::uint64_t reply, std::size_t limit);
@@ -66,7 +70,8 @@ struct TrackedKeys {
   [[nodiscard]] bool may_be_stale(BytesView key) const;
   [[nodiscard]] bool tracks_next_read() const;
 
-  Tracking tracking;
+  ChangeReader& reader;
+  Tracking tracking{};
   bool caching = false;          // set by CLIENT CACHING
   bool redirect_broken = false;  // the redirect target has disconnected
   // Maps each tracked key to the replies that may contain its value, since its last invalidation.
@@ -85,7 +90,7 @@ struct TrackedKeys {
 
 struct KeyWatch {
   Bytes prefix;
-  node::ChangeRing::Cursor cursor;
+  std::unique_ptr<ChangeReader> reader;
   Index reported;                          // the last revision reported to the client
   std::unique_ptr<TrackedKeys> tracked{};  // if set, `prefix` is unused
   kv::Database database = 0;
@@ -96,10 +101,11 @@ class KeyWatches {
   static constexpr std::size_t kMaxPerConnection = 64;
 
   // Requires: `from` is 1 or more.
-  void add(std::uint64_t connection, BytesView prefix, Index from, kv::Database database = 0);
+  void add(std::uint64_t connection, const node::ChangeRing& ring, BytesView prefix, Index from,
+           kv::Database database);
   [[nodiscard]] bool has(std::uint64_t connection, BytesView prefix) const;
   // Starts tracking, or changes its options.
-  void track(std::uint64_t connection, Index from, Tracking tracking);
+  void track(std::uint64_t connection, const node::ChangeRing& ring, Tracking tracking);
   void stop_tracking(std::uint64_t connection);
   // Returns nullptr if tracking is off for the connection.
   [[nodiscard]] TrackedKeys* tracked(std::uint64_t connection);
@@ -107,6 +113,7 @@ class KeyWatches {
   void remove(std::uint64_t connection) {
     by_connection_.erase(connection);
     tracking_.erase(connection);
+    index_.settle(connection);
   }
   // These leave tracking on, and return the number of watches removed.
   std::size_t remove(std::uint64_t connection, BytesView prefix);
@@ -129,21 +136,23 @@ class KeyWatches {
   [[nodiscard]] TrackingTotals tracking_totals() const;
   // Returns the memory used by the watches of one connection.
   [[nodiscard]] std::size_t memory_bytes(std::uint64_t connection) const;
-  // Returns the number of KV.WATCH watches added since startup. A new watch may have a backlog.
-  [[nodiscard]] std::uint64_t added() const { return added_; }
   // Returns the connection's watches, which may be empty. Valid until the next modification.
   [[nodiscard]] std::vector<KeyWatch>& of(std::uint64_t connection);
   [[nodiscard]] std::vector<std::uint64_t> connections() const;
+  [[nodiscard]] ChangeIndex& index() { return index_; }
+
+  // Invalidations up to this revision may no longer wait for the budget of a later iteration.
+  Index overdue;
 
  private:
   template <typename Predicate>
   std::size_t remove_if(std::uint64_t connection, const Predicate& predicate);
 
+  ChangeIndex index_;  // outlives the watches
   std::map<std::uint64_t, std::vector<KeyWatch>> by_connection_;
   std::set<std::uint64_t> tracking_;  // the connections that have TrackedKeys
   std::vector<KeyWatch> no_watches_;
   std::vector<std::pair<std::uint64_t, kv::Reply>> redirected_;
-  std::uint64_t added_ = 0;
 };
 
 // Returns the error for a watch whose next revision `from` is no longer in the buffer.

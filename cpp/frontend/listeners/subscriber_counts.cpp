@@ -2,6 +2,7 @@
 
 #include "base/codec.hpp"
 #include "frontend/listeners/master_switch.hpp"
+#include "frontend/listeners/pattern_search.hpp"
 #include "frontend/reply/usage_errors.hpp"
 #include "kv/glob.hpp"
 
@@ -106,9 +107,11 @@ std::int64_t SubscriberCounts::count_receivers(BytesView channel, bool is_sharde
   if (is_sharded) return total(ChannelKind::kShard, channel);
   if (channel == kSwitchChannel) return 0;
   std::int64_t receivers = total(ChannelKind::kChannel, channel);
-  for (const auto& [pattern, nodes] : of(ChannelKind::kPattern)) {
-    if (kv::glob_matches(pattern, channel, meter))
-      receivers += total(ChannelKind::kPattern, pattern);
+  const ByName& patterns = of(ChannelKind::kPattern);
+  for (auto next = patterns.begin();
+       (next = next_candidate(patterns, next, channel, meter)) != patterns.end(); ++next) {
+    if (kv::glob_matches(next->first, channel, meter))
+      receivers += total(ChannelKind::kPattern, next->first);
   }
   return receivers;
 }

@@ -1,5 +1,6 @@
 #include "frontend/listeners/subscriptions.hpp"
 
+#include "frontend/listeners/pattern_search.hpp"
 #include "frontend/local_limits.hpp"
 #include "kv/glob.hpp"
 
@@ -46,7 +47,7 @@ std::vector<std::uint64_t> Subscriptions::match(NodeView& view, BytesView channe
   const ByName& patterns = of(ChannelKind::kPattern);
   auto next = patterns.begin();
   const Status matched = run_limited(view, [&](kv::Meter& meter) {
-    for (; next != patterns.end(); ++next) {
+    for (; (next = next_candidate(patterns, next, channel, meter)) != patterns.end(); ++next) {
       if (kv::glob_matches(next->first, channel, meter))
         visitor(ChannelKind::kPattern, next->first, next->second);
     }

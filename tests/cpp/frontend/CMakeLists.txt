@@ -27,6 +27,8 @@ kv_test(frontend
     commands/transaction_test.cpp
     connection/command_pipeline_test.cpp
     connection/loading_test.cpp
+    listeners/bystanders_test.cpp
+    listeners/change_index_test.cpp
     listeners/key_pushes_test.cpp
     listeners/pubsub_test.cpp
     listeners/tracking_test.cpp

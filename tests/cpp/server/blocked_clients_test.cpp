@@ -90,9 +90,9 @@ class ClientWatchTest : public ClientsTest {
   }
   tcp::socket watch(const Bytes& command, BytesView reply) {
     tcp::socket client = connect();
-    const std::uint64_t added = server->parts().listeners.watches.added();
+    const std::size_t before = server->parts().listeners.watches.size();
     send(client, "HELLO 3\r\n" + command + "\r\n");
-    EXPECT_TRUE(run_until([&] { return server->parts().listeners.watches.added() > added; }));
+    EXPECT_TRUE(run_until([&] { return server->parts().listeners.watches.size() > before; }));
     EXPECT_TRUE(receive_until(client, reply));
     return client;
   }

@@ -142,9 +142,9 @@ TEST_F(KeyPushes, ProgressIsNotAddedToAFullOutput) {
 }
 
 TEST_F(KeyPushes, LongHistoryIsScannedInSeveralIterations) {
-  TestClient& client = listen("KV.WATCH k; CLIENT TRACKING ON");
   for (int i = 0; i < 5000; ++i) add_revision({kv::ChangeKind::kPut, "other", ""});
   change("k");
+  TestClient& client = listen("CLIENT TRACKING ON; KV.WATCH k FROM 2");
   EXPECT_EQ(replies(client), "");
   advance(milliseconds(1));
   EXPECT_EQ(replies(client), "[kv.watch k 5002 [[put k v]]]");
@@ -169,8 +169,8 @@ TEST_F(KeyPushes, WatchersTakeTurnsWithLargeRevisions) {
 
 TEST_F(KeyPushes, WatcherThatIsEvictedDuringAPushIsSkipped) {
   options.limits.max_memory_bytes = 1U << 20U;
-  TestClient& largest = listen("KV.WATCH k");
   TestClient& first = listen("KV.WATCH k");  // has the next turn
+  TestClient& largest = listen("KV.WATCH k");
   largest.buffer_bytes = 8U << 20U;
   call(largest, "PING");
   first.buffer_bytes = 4U << 20U;
@@ -284,7 +284,9 @@ TEST_F(KeyPushes, ExcessKeysAreInvalidatedInBatches) {
 }
 
 TEST(TrackedKeys, MemoryIsBoundedWhileNoInvalidationCanBeSent) {
-  TrackedKeys tracked;
+  ChangeIndex index;
+  ChangeReader reader(index, node::ChangeRing(0), /*connection=*/1, Index(1));
+  TrackedKeys tracked(reader);
   tracked.tracking.no_loop = true;
   for (std::size_t i = 0; i < TrackedKeys::kMaxToEvict + 2; ++i) {
     tracked.track(std::to_string(i), /*reply=*/0, /*limit=*/1);

@@ -170,9 +170,9 @@ TEST_F(FrontendWatches, RespectsByteBudget) {
 
 TEST_F(FrontendWatches, WatchesShareRevisionBudget) {
   hello();
-  for (const char* prefix : {"a", "b", "c"})
+  for (const char* prefix : {"a", "ab", "abc"})
     EXPECT_EQ(call_after_catch_up({"KV.WATCH", prefix}), ":1\r\n");
-  for (int i = 0; i < 10; ++i) apply({{kPut, "c", "1"}});
+  for (int i = 0; i < 10; ++i) apply({{kPut, "abc", "1"}});
   Bytes output;
   int iterations = 0;
   for (caught_up = false; !caught_up && iterations < 100; ++iterations)
