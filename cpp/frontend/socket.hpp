@@ -53,6 +53,8 @@ class Socket {
   // Lets the client's kernel send what follows the input. Returns the round-trip time, or zero if
   // the connection never retransmits. Makes system calls.
   [[nodiscard]] virtual Duration acknowledge_input() { return {}; }
+  // Makes the kernel take only a little output that it cannot send yet.
+  virtual void shorten_send_queue() {}
   // Discards further input, sends the output and then calls Clients::on_closed().
   virtual void close_after_flush() = 0;
   // Returns true if some received input was discarded, or has not been consumed yet.

@@ -40,6 +40,7 @@ void NodeLink::connect(const tcp::endpoint& node) {
     if (!error) error = configure_node_socket(self->side_.socket);
     if (error) return self->finish_connecting(error);
     self->has_socket_ = true;
+    net::shorten_send_queue(self->side_.socket);
     if (self->tls_ != nullptr) self->side_.start_tls(self->tls_->dial());
     self->watch();
   });
@@ -65,6 +66,19 @@ bool NodeLink::is_usable(Instant now) const {
 
 void NodeLink::close_if_unused() {
   if (std::exchange(was_unused_, size() == 0) && was_unused_) close();
+}
+
+void NodeLink::on_check(bool is_answered, Instant now) {
+  if (!is_answered) {
+    may_be_stalled_ = is_connected_;
+    echo_due_at_.reset();
+  } else if (std::exchange(may_be_stalled_, false)) {
+    probe();
+    echo_due_at_ = now + 2 * proxy::kCheckInterval;
+  } else if (echo_due_at_ && now >= *echo_due_at_) {
+    echo_due_at_.reset();
+    if (awaits_echo()) close();
+  }
 }
 
 // A reset also discards what the kernel has not sent.

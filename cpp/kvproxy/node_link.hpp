@@ -41,6 +41,9 @@ class NodeLink final : public wire::Link,
   [[nodiscard]] bool is_closed() const { return is_closed_; }
   // Must be called regularly. Closes a link that had no channel at two calls in a row.
   void close_if_unused();
+  // Takes each check of its node. After packet loss, TCP may retransmit only many seconds later, so
+  // this closes a link that does not recover together with the checks.
+  void on_check(bool is_answered, Instant now);
 
  private:
   void on_output() override { schedule_flush(); }
@@ -54,6 +57,8 @@ class NodeLink final : public wire::Link,
   NodeTls* const tls_;
   const Instant opened_at_ = monotonic_now();
   std::vector<OnConnected> waiting_;
+  std::optional<Instant> echo_due_at_;
+  bool may_be_stalled_ = false;
   bool has_socket_ = false;  // TCP has connected
   bool is_connected_ = false;
   bool has_input_ = false;

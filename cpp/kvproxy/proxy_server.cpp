@@ -97,6 +97,10 @@ Status ProxyServer::run() {
     checkers_.emplace_back(
         io_, options_.nodes[node], tls_,
         [this, node](proxy::CheckResult result) {
+          const bool is_answered = result.outcome <= proxy::Outcome::kNotReady;
+          for (const SharedLink& each : std::vector(links_)) {  // A move changes the list.
+            if (each.node == node) each.link->on_check(is_answered, monotonic_now());
+          }
           proxy_.on_readiness(node, std::move(result), monotonic_now());
           accept();
         },
@@ -183,14 +187,16 @@ void ProxyServer::connect(proxy::ClientId client, NodeIndex node) {
 std::shared_ptr<NodeLink> ProxyServer::find_link(NodeIndex node,
                                                  const std::optional<std::string>& client_check) {
   const Instant now = monotonic_now();
-  for (const auto& [epoch, check, link] : links_) {
-    if (epoch == proxy_.epoch() && check == client_check && link->is_usable(now)) return link;
+  for (const SharedLink& each : links_) {
+    if (each.epoch == proxy_.epoch() && each.client_check == client_check &&
+        each.link->is_usable(now))
+      return each.link;
   }
   NodeChecker& checker = checkers_[node];
   auto link =
       std::make_shared<NodeLink>(io_, flush_queue_, client_check ? &checker.tls() : nullptr);
   link->connect(checker.client_endpoint());
-  links_.push_back({proxy_.epoch(), client_check, link});
+  links_.push_back({node, proxy_.epoch(), client_check, link});
   return link;
 }
 

@@ -41,6 +41,7 @@ class ProxyServer final : private proxy::Ports {
  private:
   // A new epoch gets new links, because an old one may be delayed by the fault that ended it.
   struct SharedLink {
+    proxy::NodeIndex node = 0;
     std::uint64_t epoch = 0;
     std::optional<std::string> client_check;
     std::shared_ptr<NodeLink> link;

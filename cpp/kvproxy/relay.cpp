@@ -38,6 +38,11 @@ class Relay::Channel final : public wire::Link::Channel {
                               : relay->proxy_.on_node_end(relay->id_, monotonic_now());
   }
   void on_flushed() override { relay_.watch(); }
+  // The node is about to run input that a fault has delayed, and this hang-up would come too late.
+  void on_overtaken() override {
+    const auto relay = relay_.shared_from_this();
+    if (relay->has_hung_up()) relay->proxy_.on_client_end(relay->id_, /*is_reset=*/true);
+  }
 
   Relay& relay_;
 };
@@ -182,11 +187,12 @@ void Relay::read_node() {
 
 // The node gets the commands that it can take at once, and then sees the reset.
 void Relay::pass_on_reset() {
-  while (proxy_.wants_input(id_) && !is_node_blocked() && !(node_ && node_->is_broken())) {
+  while (proxy_.wants_input(id_) && (channel_ || !(node_->is_blocked() || node_->is_broken()))) {
     const BytesView bytes = client_.receive();
     if (bytes.empty()) break;
     proxy_.on_client_input(id_, bytes, /*is_encrypted=*/false, monotonic_now());
   }
+  if (channel_) channel_->send_ahead();
   if (!is_closed_) proxy_.on_client_end(id_, /*is_reset=*/true);
 }
 

@@ -211,6 +211,8 @@ Duration ClientConnection::acknowledge_now() const {
   return net::acknowledge_now(stream_.socket());
 }
 
+void ClientConnection::shorten_send_queue() const { net::shorten_send_queue(stream_.socket()); }
+
 Duration ClientConnection::time_since_sending() const {
   return net::time_since_sending(stream_.socket());
 }

@@ -94,6 +94,8 @@ class ClientConnection final : public Flushable,
   [[nodiscard]] Duration time_since_sending() const;
   // See net::acknowledge_now().
   [[nodiscard]] Duration acknowledge_now() const;
+  // See net::shorten_send_queue().
+  void shorten_send_queue() const;
 
   // Returns the memory usage that is charged to ClientOptions::memory_total. Shared output counts
   // in full here, but only once in the total.

@@ -150,6 +150,10 @@ Duration acknowledge_now(const tcp::socket& socket) {
   return std::chrono::microseconds(info_of(socket).tcpi_rtt);
 }
 
+void shorten_send_queue(const tcp::socket& socket) {
+  set_int_option(socket, IPPROTO_TCP, TCP_NOTSENT_LOWAT, 128 << 10);
+}
+
 // The kernel sends probes instead if it could not send the data at all, as without a route.
 Retransmissions retransmissions(const tcp::socket& socket) {
   const ::tcp_info info = info_of(socket);

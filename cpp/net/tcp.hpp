@@ -37,6 +37,8 @@ void set_close_on_exec(int descriptor);
 // Acknowledges the received data without the usual delay. Returns the round-trip time, or zero for
 // a Unix socket.
 [[nodiscard]] Duration acknowledge_now(const asio::ip::tcp::socket& socket);
+// Limits the output that the kernel takes but cannot send yet, which would delay all later output.
+void shorten_send_queue(const asio::ip::tcp::socket& socket);
 // Returns the number of written bytes that the remote end has not acknowledged.
 [[nodiscard]] std::size_t unacknowledged_bytes(const asio::ip::tcp::socket& socket);
 struct Retransmissions {

@@ -31,6 +31,7 @@ class ClientSocket final : public frontend::Socket, net::ClientHandler {
   [[nodiscard]] bool has_hung_up() const override { return connection_->has_hung_up(); }
   [[nodiscard]] Duration age() const override { return connection_->time_since_sending(); }
   [[nodiscard]] Duration acknowledge_input() override { return connection_->acknowledge_now(); }
+  void shorten_send_queue() override { connection_->shorten_send_queue(); }
   void close_after_flush() override { connection_->close_after_flush(); }
   [[nodiscard]] bool has_unused_input() const override { return connection_->has_unused_input(); }
   void set_flow(frontend::Flow flow) override {

@@ -28,12 +28,14 @@ Link::Channel::Channel(Link& link, std::uint64_t id, MemoryShare::Total total)
 
 Link::Channel::~Channel() {
   link_.channels_.erase(id_);
+  set_in_flight(0);
   if (!output_.is_closed()) link_.queue(LinkMessage::kReset, id_);
 }
 
 void Link::Channel::send(BytesView bytes) {
   if (output_.is_closed()) return;
-  if (output_.size() == 0 && !link_.has_backlog() && bytes.size() <= std::min(credit_, kBatchBytes))
+  if (output_.size() == 0 && !link_.has_backlog() &&
+      bytes.size() <= std::min(credit(false), kBatchBytes))
     return link_.queue_data(*this, bytes);
   output_.tail() += bytes;
   schedule_flush();
@@ -43,6 +45,22 @@ void Link::Channel::schedule_flush() {
   if (std::exchange(is_scheduled_, true)) return;
   link_.scheduled_.push_back(id_);
   link_.on_output();
+}
+
+void Link::Channel::send_ahead() {
+  while (link_.pending_.size() < kSharedBytes && link_.queue_output(*this, /*may_borrow=*/true)) {
+  }
+}
+
+std::size_t Link::Channel::credit(bool may_borrow) const {
+  const std::size_t own = kWindowBytes - std::min(in_flight_, kWindowBytes);
+  return std::min(kMaxWindowBytes - in_flight_,
+                  own + (may_borrow ? kSharedBytes - link_.borrowed_ : 0));
+}
+
+void Link::Channel::set_in_flight(std::size_t bytes) {
+  link_.borrowed_ += std::max(bytes, kWindowBytes) - std::max(in_flight_, kWindowBytes);
+  in_flight_ = bytes;
 }
 
 void Link::Channel::end_output() {
@@ -67,7 +85,7 @@ Status Link::receive(BytesView bytes) {
       Channel* const channel = find(data_channel_);
       if (channel == nullptr) continue;
       channel->unacknowledged_ += part.size();
-      if (channel->unacknowledged_ > kWindowBytes)
+      if (channel->unacknowledged_ > kMaxWindowBytes)
         return fail(ErrorCode::kCorruption, "a channel has exceeded its window");
       channel->on_data(part);
     } else if (part.size() == kHeaderBytes) {
@@ -95,14 +113,14 @@ Status Link::dispatch(BytesView header) {
     on_open(last_id_ = id);
   } else if (kind == LinkMessage::kWindow) {
     if (channel == nullptr) return {};
-    channel->credit_ += size;
+    channel->set_in_flight(channel->in_flight_ - std::min(size, channel->in_flight_));
     if (channel->output_.size() > 0) channel->schedule_flush();
   } else if (kind == LinkMessage::kEnd || kind == LinkMessage::kReset) {
     if (channel == nullptr) return {};
     if (kind == LinkMessage::kReset) channel->output_.close();
     channel->on_end();
   } else if (kind == LinkMessage::kProbe) {
-    queue(LinkMessage::kEcho, 0);
+    echo();
   } else if (kind == LinkMessage::kEcho && probes_ > 0) {
     --probes_;
   } else {
@@ -133,12 +151,31 @@ void Link::queue(LinkMessage kind, std::uint64_t channel, std::size_t size) {
 void Link::queue_data(Channel& channel, BytesView bytes) {
   queue(LinkMessage::kData, channel.id_, bytes.size());
   pending_ += bytes;
-  channel.credit_ -= bytes.size();
+  channel.set_in_flight(channel.in_flight_ + bytes.size());
+}
+
+bool Link::queue_output(Channel& channel, bool may_borrow) {
+  OutputBuffer::Scratch scratch;
+  const BytesView part =
+      channel.output_.front(scratch).substr(0, std::min(channel.credit(may_borrow), kBatchBytes));
+  if (part.empty()) return false;
+  queue_data(channel, part);
+  channel.output_.consume(part.size());
+  return true;
 }
 
 void Link::probe() {
   ++probes_;
   queue(LinkMessage::kProbe, 0);
+}
+
+void Link::echo() {
+  // A node has nothing to report, and its work must not grow with each probe.
+  for (const std::uint64_t id : is_node_ ? std::vector<std::uint64_t>() : ids()) {
+    Channel* const channel = find(id);
+    if (channel != nullptr && channel->output_.size() > 0) channel->on_overtaken();
+  }
+  queue(LinkMessage::kEcho, 0);
 }
 
 void Link::refuse(std::uint64_t id, BytesView error) {
@@ -160,13 +197,8 @@ void Link::take_turn(Channel& channel) {
   OutputBuffer& output = channel.output_;
   channel.is_scheduled_ = false;
   if (output.is_closed()) output.close();
-  if (output.size() > 0 && channel.credit_ > 0) {
-    OutputBuffer::Scratch scratch;
-    const BytesView part = output.front(scratch).substr(0, std::min(channel.credit_, kBatchBytes));
-    queue_data(channel, part);
-    output.consume(part.size());
-    if (output.size() > 0) return channel.schedule_flush();
-  }
+  if (queue_output(channel, /*may_borrow=*/is_node_) && output.size() > 0)
+    return channel.schedule_flush();
   if (output.size() > 0) return;
   if (channel.must_end_) channel.end_output();
   channel.on_flushed();

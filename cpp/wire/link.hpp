@@ -4,8 +4,9 @@
 // A message is `u8 kind | u64 channel | u32 size`. The bytes of a kData message follow it. Only the
 // proxy opens channels, so a link starts with kOpen.
 //
-// Invariant: each direction of a channel has at most kWindowBytes that were sent and not
-// acknowledged. A slow reader or a large value therefore delays no other channel by more than that.
+// Each direction of a channel may have kWindowBytes that were sent and not acknowledged, and the
+// channels take turns. A slow reader or a large value therefore stops no other channel. A sender
+// may also *borrow* a larger window, as long as all of its channels borrow at most kSharedBytes.
 //
 // Thread-safety: none.
 #pragma once
@@ -38,6 +39,8 @@ class Link {
  public:
   static constexpr std::size_t kHeaderBytes = 13;
   static constexpr std::size_t kWindowBytes = std::size_t{256} << 10U;
+  static constexpr std::size_t kMaxWindowBytes = std::size_t{8} << 20U;
+  static constexpr std::size_t kSharedBytes = std::size_t{32} << 20U;
 
   // The events may create and destroy channels, but must not destroy the link.
   class Channel {
@@ -57,6 +60,8 @@ class Link {
     [[nodiscard]] OutputBuffer& output() { return output_; }
     [[nodiscard]] const OutputBuffer& output() const { return output_; }
     void schedule_flush();
+    // Sends output() at once, as far as it can borrow the window. A reset would discard it.
+    void send_ahead();
     // Half-closes the channel after output().
     void end_output();
     // Lets the remote end replace the input that has arrived.
@@ -70,17 +75,23 @@ class Link {
     virtual void on_end() = 0;
     // Follows schedule_flush(), once output() is empty.
     virtual void on_flushed() = 0;
+    // On a proxy, precedes an echo that overtakes output().
+    virtual void on_overtaken() {}
+
+    [[nodiscard]] std::size_t credit(bool may_borrow) const;
+    void set_in_flight(std::size_t bytes);
 
     Link& link_;
     const std::uint64_t id_;
     OutputBuffer output_;
-    std::size_t credit_ = kWindowBytes;
+    std::size_t in_flight_ = 0;
     std::size_t unacknowledged_ = 0;
     bool is_scheduled_ = false;
     bool must_end_ = false;
   };
 
-  Link() = default;
+  // A node borrows freely. A proxy does so only in send_ahead(), which spares the node's memory.
+  explicit Link(bool is_node = false) : is_node_(is_node) {}
   virtual ~Link() = default;
   Link(const Link&) = delete;
   Link& operator=(const Link&) = delete;
@@ -118,8 +129,13 @@ class Link {
   [[nodiscard]] Status dispatch(BytesView header);
   void queue(LinkMessage kind, std::uint64_t channel, std::size_t size = 0);
   void queue_data(Channel& channel, BytesView bytes);
+  // Returns false if the channel has no output or no credit.
+  bool queue_output(Channel& channel, bool may_borrow);
   void take_turn(Channel& channel);
+  void echo();
 
+  const bool is_node_;
+  std::size_t borrowed_ = 0;
   absl::flat_hash_map<std::uint64_t, Channel*> channels_;
   std::deque<std::uint64_t> scheduled_;
   std::uint64_t last_id_ = 0;

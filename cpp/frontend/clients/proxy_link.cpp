@@ -71,7 +71,7 @@ class ProxyLink::Stream final : public Socket, public wire::Link::Channel {
   void set_connection(std::uint64_t id) { connection_ = id; }
   void on_echo() {
     is_held_ = false;
-    owner_.host_.find(connection_)->awaits_hang_up = has_ended_;
+    host_.find(connection_)->awaits_hang_up = has_ended_;
     schedule();
   }
   void serve();
@@ -105,6 +105,7 @@ class ProxyLink::Stream final : public Socket, public wire::Link::Channel {
 
   ProxyLink& owner_;
   Clients& clients_ = owner_.clients_;
+  ClientHost& host_ = owner_.host_;
   const std::uint64_t number_ = clients_.parts().stats.counters.connections_accepted + 1;
   std::uint64_t connection_ = 0;
   MemoryShare memory_{clients_.memory_total()};
@@ -133,14 +134,15 @@ void ProxyLink::Stream::serve() {
     on_flushed();
     if (is_gone()) return;
   }
-  update_memory_usage();
-  if (is_held_ || is_closing_ || flow_ == Flow::kPaused) return;
-  acknowledge();
+  if (is_closing_) return;
+  // The waiting input counts toward the memory limit.
+  if (is_held_ || flow_ == Flow::kPaused) return host_.after_progress(*host_.find(connection_));
   if (std::exchange(is_input_due_, false) && !input().empty()) {
     const std::size_t consumed = clients_.on_input(connection_, input());
     if (is_gone()) return;
     consume(consumed);
   }
+  if (flow_ != Flow::kPaused || input().size() < kWindowBytes / 2) acknowledge();
   if (is_closing_ || flow_ == Flow::kPaused) return;
   if (input().size() > max_input_bytes_) return clients_.on_closed(connection_);
   const bool will_deliver_again = !input().empty() && (flow_ != Flow::kReading || is_input_due_);
@@ -170,8 +172,13 @@ void ProxyLink::Stream::check(Instant now) {
 
 ProxyLink::ProxyLink(Clients& clients, ClientHost& host, std::unique_ptr<Socket> socket,
                      Instant opened_at)
-    : clients_(clients), host_(host), socket_(std::move(socket)), heard_at_(opened_at) {
+    : Link(/*is_node=*/true),
+      clients_(clients),
+      host_(host),
+      socket_(std::move(socket)),
+      heard_at_(opened_at) {
   socket_->set_limits(kWindowBytes, Duration::zero());
+  socket_->shorten_send_queue();
   socket_->set_flow(Flow::kBuffering);  // so that each flush ends with on_drained()
 }
 

@@ -15,6 +15,7 @@ class RecordingChannel final : public Link::Channel {
   Bytes received;
   bool reads = true;  // if false, it acknowledges nothing
   bool has_ended = false;
+  bool was_overtaken = false;
 
  private:
   void on_data(BytesView bytes) override {
@@ -23,6 +24,7 @@ class RecordingChannel final : public Link::Channel {
   }
   void on_end() override { has_ended = true; }
   void on_flushed() override {}
+  void on_overtaken() override { was_overtaken = true; }
 };
 
 class RecordingLink final : public Link {
@@ -38,7 +40,7 @@ class RecordingLink final : public Link {
     for (Bytes batch = take_batch(); !batch.empty(); batch = take_batch()) all += batch;
     return all;
   }
-  RecordingLink() = default;
+  explicit RecordingLink(bool is_node = false) : Link(is_node) {}
   RecordingLink(const RecordingLink&) = delete;
   RecordingLink& operator=(const RecordingLink&) = delete;
   ~RecordingLink() override { channels.clear(); }

@@ -29,7 +29,7 @@ class LinkTest : public ::testing::Test {
   }
 
   RecordingLink proxy;
-  RecordingLink node;
+  RecordingLink node{/*is_node=*/true};
 };
 
 TEST_F(LinkTest, MessagesHaveAFixedEncoding) {
@@ -115,9 +115,48 @@ TEST_F(LinkTest, ResetOvertakesTheOutputAndIgnoresCrossingMessages) {
   EXPECT_TRUE(accepted.has_ended && accepted.output().is_closed());
 }
 
+TEST_F(LinkTest, OutputCanGoAheadOfAReset) {
+  RecordingChannel& channel = proxy.open();
+  settle();
+  const RecordingChannel& accepted = far_end(channel);
+  channel.send(Bytes(4 * Link::kWindowBytes, 'v'));
+  channel.send_ahead();
+  proxy.close(channel);
+  settle();
+  EXPECT_EQ(accepted.received.size(), 4 * Link::kWindowBytes);
+}
+
+TEST_F(LinkTest, NodeBorrowsWindowsUpToASharedLimit) {
+  const auto flood = [this]() -> RecordingChannel& {
+    RecordingChannel& channel = proxy.open();
+    channel.reads = false;
+    settle();
+    far_end(channel).send(Bytes(Link::kMaxWindowBytes + 1, 'v'));
+    settle();
+    return channel;
+  };
+  const RecordingChannel& first = flood();
+  EXPECT_EQ(first.received.size(), Link::kMaxWindowBytes);
+  for (std::size_t i = 0; i < Link::kSharedBytes / Link::kMaxWindowBytes; ++i) flood();
+  EXPECT_EQ(flood().received.size(), Link::kWindowBytes);
+  node.close(far_end(first));
+  EXPECT_EQ(flood().received.size(), Link::kMaxWindowBytes);
+}
+
+TEST_F(LinkTest, ChannelLearnsThatAnEchoOvertakesItsOutput) {
+  RecordingChannel& small = proxy.open();
+  RecordingChannel& large = proxy.open();
+  small.send("PING");
+  large.send(Bytes(2 * Link::kWindowBytes, 'v'));
+  node.probe();
+  ASSERT_TRUE(proxy.receive(node.take_all()));
+  EXPECT_FALSE(small.was_overtaken);
+  EXPECT_TRUE(large.was_overtaken);
+}
+
 TEST_F(LinkTest, BadMessagesAreErrors) {
   const Bytes open = message(LinkMessage::kOpen, 1);
-  const std::size_t excess = Link::kWindowBytes + 1;
+  const std::size_t excess = Link::kMaxWindowBytes + 1;
   for (const Bytes& bad : {open, message(LinkMessage::kEcho, 0), Bytes(Link::kHeaderBytes, '*'),
                            message(LinkMessage::kData, 1, excess) + Bytes(excess, 'v')}) {
     RecordingLink link;

@@ -95,11 +95,24 @@ TEST_F(ProxyLinkTest, EndOfTheLinkClosesItsChannels) {
 TEST_F(ProxyLinkTest, ClientThatDoesNotReadDelaysNoOther) {
   Channel& slow = proxy.open();
   slow.reads = false;
-  ask(slow, "SETRANGE big 999999 x");
-  EXPECT_LE(ask(slow, "GET big\nQUIT").size(), wire::Link::kWindowBytes);
-  EXPECT_EQ(ask(proxy.open(), "GET big").size(), 1'000'012U);
+  ask(slow, "SETRANGE big 8999999 x");
+  EXPECT_LE(ask(slow, "GET big\nQUIT").size(), wire::Link::kMaxWindowBytes);
+  EXPECT_EQ(ask(proxy.open(), "GET big").size(), 9'000'012U);
   wait(4);
   EXPECT_TRUE(slow.has_ended) << "a closing client gets only some time to read";
+}
+
+TEST_F(ProxyLinkTest, ChannelThatPausesOftenSlowsDownItsSender) {
+  Channel& channel = proxy.open();
+  holds_requests = true;
+  for (int i = 0; i < 100'000; ++i) channel.send("WATCH k\nMULTI\nINCR k\nEXEC\n");
+  const std::size_t total = channel.output().size();
+  settle();
+  for (int i = 0; i < 50; ++i) {
+    release_one();
+    settle();
+  }
+  EXPECT_GT(channel.output().size(), total - 2 * wire::Link::kWindowBytes);
 }
 
 TEST_F(ProxyLinkTest, LimitOnClientsCountsChannels) {
