@@ -45,6 +45,11 @@ Core::Impl::Impl(const Config& config_in, Restored restored, std::uint64_t seed,
   maybe_clear_repair_floor();
   restart_election_timer();
   maybe_campaign_early();
+  // A sole voter has no leader to wait for, and no timeout to report.
+  if (configuration().voter_count() == 1 && may_campaign()) {
+    election_deadline = std::max(now, promised_until());
+    std::get<Follower>(state).leader_lost = true;
+  }
 }
 
 Core::Core(const Config& config, Restored restored, std::uint64_t seed, Instant now,

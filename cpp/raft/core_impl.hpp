@@ -70,7 +70,7 @@ struct LeaseRound {
 // Follower, Candidate and Leader hold role-specific state, which a role change discards.
 struct Follower {
   Instant since{};           // when this node became a follower
-  bool leader_lost = false;  // a closed connection shortened the election deadline
+  bool leader_lost = false;  // a closed connection or a sole voter's start moved the deadline
 };
 
 struct Candidate {

@@ -28,6 +28,15 @@ TEST(RaftElection, SingleVoterElectsItself) {
   EXPECT_TRUE(cluster.is_live());
 }
 
+TEST(RaftElection, OnlySoleVoterCampaignsAtStartup) {
+  for (const unsigned voters : {1U, 2U}) {
+    Cluster cluster({.voters = voters, .learners = 1});
+    cluster.advance(1ms);
+    EXPECT_EQ(cluster.leader(), voters == 1 ? 1U : 0U);
+    EXPECT_FALSE(has_trace(cluster, 1, Trace::Kind::kElectionTimeout));
+  }
+}
+
 TEST(RaftElection, PrimaryWinsFirstElection) {
   for (std::uint64_t seed = 1; seed <= 20; ++seed) {
     Cluster cluster({.seed = seed, .configure = [](Config& config) {
