@@ -112,7 +112,7 @@ class LocalCluster(LocalNodes):
     def start(
         self, *, timeout: float = WAIT_SECONDS, on_failure: Callable[[], object] = lambda: None
     ) -> LocalCluster:
-        """Starts all nodes and waits for a leader.
+        """Starts all nodes and waits for a leader. That is usually node 1.
 
         Args:
             on_failure: Called if startup fails, before the logs are removed.
@@ -130,8 +130,12 @@ class LocalCluster(LocalNodes):
         open_clusters.append(self)
         try:
             self._prepare()
+            # A primary does not wait for an election timeout.
+            has_preference = any(
+                {"primary", "priority"} & spec.flags.keys() for spec in self._specs.values()
+            )
             for node in self.ids:
-                self._launch(node)
+                self._launch(node, primary=node == 1 and not has_preference)
             self.wait_for_leader(timeout=timeout)
         except BaseException:
             try:

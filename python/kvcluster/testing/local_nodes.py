@@ -87,13 +87,16 @@ class LocalNodes(LocalUrl):
         self._address(node)
         return self._specs[node]
 
-    def _launch(self, node: int) -> None:
+    def _launch(self, node: int, *, primary: bool = False) -> None:
+        spec = self._specs[node]
+        if primary:
+            spec = replace(spec, flags={**spec.flags, "primary": True})
         disk = self._disks.get(node)
         pending = disk.pending_exit_codes if disk is not None else set()
         pid = 0
         self._announce_pid(node, None)
         try:
-            process = NodeProcess(self._specs[node], environment=disk.environment if disk else None)
+            process = NodeProcess(spec, environment=disk.environment if disk else None)
             process.expected_codes |= pending
             self._processes[node] = process
             pid = process.pid

@@ -265,6 +265,20 @@ def test_highest_priority_node_becomes_leader(start_cluster: StartCluster) -> No
     cluster.wait_for_leader(among=[3])
 
 
+def test_first_node_is_primary_only_at_the_first_start() -> None:
+    def primaries(cluster: LocalCluster) -> list[int]:
+        lines = {node: Path(f"/proc/{cluster.pid(node)}/cmdline") for node in cluster.ids}
+        return [node for node, line in lines.items() if b"--primary" in line.read_bytes()]
+
+    with LocalCluster() as cluster:
+        assert primaries(cluster) == [1]
+        cluster.restart(1)
+        cluster.status(1)
+        assert primaries(cluster) == []
+    with LocalCluster(node_options={3: {"priority": 10}}) as cluster:
+        assert primaries(cluster) == []
+
+
 def test_long_election_timeouts(start_cluster: StartCluster) -> None:
     cluster = start_cluster(election_timeout_ms=(1000, 2000), heartbeat_ms=300)
     status = cluster.status(1).fields
