@@ -13,7 +13,7 @@ from unittest.mock import patch
 
 import pytest
 
-from kvcluster import Client, Node, admin
+from kvcluster import Client, Node, _core, admin
 from kvcluster.admin.migration import first_start, handover
 from kvcluster.admin.migration.first_start import load_redis_files
 from kvcluster.admin.migration.redis_files import LINK_NAME, RedisFiles
@@ -369,3 +369,17 @@ def test_the_loaded_node_grows_to_three_and_then_loads_nothing(tmp_path: Path) -
         load(tmp_path)
     write_dump(tmp_path)
     assert "warn Not loading" in load(tmp_path)
+
+
+def test_load_applies_the_data_once(tmp_path: Path) -> None:
+    checkpointed_keys = []
+
+    def open_directory(path: str, open_native: Any = _core.backup.Directory) -> Any:
+        state = open_native(path)
+        checkpointed_keys.append(state.key_count)  # The log is not applied yet.
+        return state
+
+    write_dump(tmp_path)
+    with patch.object(_core.backup, "Directory", open_directory):
+        load(tmp_path)
+    assert set(checkpointed_keys) == {1}

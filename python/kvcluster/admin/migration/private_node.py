@@ -55,6 +55,7 @@ def build_directory(
         data_bytes = client.info("persistence")["data_bytes"]
         for setting in settings.items():
             client.execute_command("CONFIG", "SET", *setting)
+        client.save()  # Without a checkpoint, `_state` would apply all the data again.
         _create_users(client, users)
     with new_directory(scratch / "data", node, 0) as restore:
         _state(scratch / "node").write_to(_counted(restore.feed, progress))
@@ -83,6 +84,7 @@ def write_snapshot(
             report = replay(
                 client, paths, progress, databases=databases, skip_unsupported=skip_unsupported
             )
+            client.save()
         now_ms = time.time_ns() // 1_000_000
         sink = _counted(output.write, progress)
         _state(Path(scratch)).write_rdb(now_ms, False, sink)
