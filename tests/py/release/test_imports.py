@@ -27,6 +27,15 @@ def test_importing_clients_loads_no_higher_layer() -> None:
     assert parts == {"_lazy", "asyncio", "client", "errors", "recipes"}
 
 
+def test_command_loads_no_other_command() -> None:
+    loaded = modules_loaded_by(
+        "from kvcluster.cli.app import app, get_group; get_group(app).get_command(None, 'get')"
+    )
+    assert "kvcluster.cli.keys" in loaded
+    others = {f"kvcluster.cli.{name}" for name in ("backup", "demo", "import_command", "status")}
+    assert not loaded & {*others, "kvcluster._core", "kvcluster.testing"}
+
+
 def test_pytest_plugin_loads_neither_clients_nor_native_code() -> None:
     loaded = modules_loaded_by("import kvcluster.testing.pytest_plugin")
     assert not loaded & {"redis", "kvcluster.native"}

@@ -23,8 +23,8 @@ def enter(namespaces: list[str]) -> None:
         os.close(descriptor)
 
 
-# Typer imports more modules when it first parses arguments.
-get_group(kvcluster.cli.app.app).commands["get"].make_context("get", ["key"])
+# `dict` imports all commands. Typer imports more modules when it first parses arguments.
+dict(get_group(kvcluster.cli.app.app).commands)["get"].make_context("get", ["key"])
 gc.freeze()  # A collection in a child would copy every page.
 for line in sys.stdin.buffer:
     if child := os.fork():
