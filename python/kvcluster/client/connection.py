@@ -12,7 +12,7 @@ import redis
 from redis.backoff import NoBackoff
 from redis.retry import Retry
 
-from kvcluster.client import attempts, redis_versions, takeover
+from kvcluster.client import attempts, redis_versions, takeover, tls_contexts
 from kvcluster.client.cluster import (
     REDIS_PORT,
     Cluster,
@@ -168,6 +168,12 @@ class FailoverConnection(UnixSocketMixin):
             return super()._connect()
         finally:
             self.socket_timeout, self.socket_connect_timeout = configured
+
+    def _wrap_socket_with_ssl(self, sock: Any) -> Any:
+        match type(self).__bases__:
+            case (first, base) if first is FailoverConnection:  # See `enable_failover`.
+                return tls_contexts.wrap_socket(self, base, sock)
+        return super()._wrap_socket_with_ssl(sock)  # type: ignore[misc]
 
     def _attempt(self, attempt: Attempt) -> Outcome:
         timeout = attempt.timeout

@@ -1,9 +1,11 @@
 """Tests TLS between clients and nodes, using real certificates."""
 
 import asyncio
+import gc
 import json
 import re
 import resource
+import shutil
 import signal
 import socket
 import ssl
@@ -12,6 +14,7 @@ from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import Any
+from unittest.mock import patch
 from urllib.error import URLError
 from urllib.request import urlopen
 
@@ -400,6 +403,26 @@ async def test_dead_node_does_not_hide_tls_error(
         with pytest.raises(Unavailable, match="certificate verify failed"):
             await maybe_await(client.incr("n"))
     dead.release()
+
+
+@both_clients
+async def test_new_client_loads_the_cas_only_after_a_change(
+    api: Any, tls_cluster: LocalCluster, authority: Authority, tmp_path: Path
+) -> None:
+    ca_file = tmp_path / "ca.pem"
+    shutil.copy(tls_cluster.authority.file, ca_file)
+    options = tls_cluster.client_options | {"ssl_ca_certs": str(ca_file)}
+    with patch("ssl.create_default_context", wraps=ssl.create_default_context) as create:
+        for _ in range(3):
+            async with using(api.Client(tls_cluster.nodes, timeout=30, **options)) as client:
+                assert await maybe_await(client.ping())
+            del client
+            gc.collect()
+        assert create.call_count == 1
+    shutil.copy(authority.file, ca_file)
+    async with using(api.Client(tls_cluster.nodes, timeout=3, **options)) as client:
+        with pytest.raises(Unavailable, match="certificate verify failed"):
+            await maybe_await(client.ping())
 
 
 # --- Peers ---

@@ -13,7 +13,7 @@ import redis.asyncio
 from redis.asyncio.retry import Retry
 from redis.backoff import NoBackoff
 
-from kvcluster.client import attempts, takeover
+from kvcluster.client import attempts, takeover, tls_contexts
 from kvcluster.client.cluster import (
     REDIS_PORT,
     Cluster,
@@ -129,6 +129,12 @@ class FailoverConnection(redis.asyncio.Connection):
         if self._writer is not None:
             self._writer.transport.abort()
         await super().disconnect(True, *args, **kwargs)
+
+    def _connection_arguments(self) -> Mapping[str, Any]:
+        arguments = super()._connection_arguments()
+        if context := arguments.get("ssl"):
+            tls_contexts.retain(context)
+        return arguments
 
     def register_connect_callback(self, callback: Any) -> None:
         # `PubSub` continues to read after a reconnect only if the connection has retries.
