@@ -4,6 +4,10 @@
 #include <cstring>
 #include <functional>
 
+#if defined(__x86_64__)
+#include <immintrin.h>
+#endif
+
 #include "kv/commands/bitmap/bits.hpp"
 #include "kv/commands/command_table.hpp"
 
@@ -87,14 +91,41 @@ Status parse_range_unit(BytesView word, Request& request) {
   return {};
 }
 
-std::int64_t count_set_bits(BytesView bytes) {
+// It is inlined, so that std::popcount uses the instructions of the caller's target.
+[[gnu::always_inline]] inline std::int64_t count_by_words(BytesView bytes) {
   std::int64_t ones = 0;
-  for (std::uint64_t word = 0; bytes.size() >= sizeof(word); bytes.remove_prefix(sizeof(word))) {
-    std::memcpy(&word, bytes.data(), sizeof(word));
+  std::size_t pos = 0;
+#pragma GCC unroll 4
+  for (std::uint64_t word = 0; pos < bytes.size() / 8 * 8; pos += 8) {
+    std::memcpy(&word, &bytes[pos], 8);
     ones += std::popcount(word);
   }
-  for (const char byte : bytes) ones += std::popcount(static_cast<std::uint8_t>(byte));
+  for (; pos < bytes.size(); ++pos) ones += std::popcount(static_cast<std::uint8_t>(bytes[pos]));
   return ones;
+}
+
+#if defined(__x86_64__)
+[[gnu::target("popcnt")]] std::int64_t count_popcnt(BytesView bytes) {
+  return count_by_words(bytes);
+}
+
+[[gnu::target("popcnt,avx512f,avx512vpopcntdq")]] std::int64_t count_avx512(BytesView bytes) {
+  __m512i sums{};
+  for (; bytes.size() >= sizeof(sums); bytes.remove_prefix(sizeof(sums)))
+    sums += _mm512_popcnt_epi64(_mm512_loadu_si512(bytes.data()));
+  std::int64_t ones = count_by_words(bytes);
+  for (int lane = 0; lane < 8; ++lane) ones += sums[lane];
+  return ones;
+}
+#endif
+
+// Every ARM64 processor has an instruction for this, but not every x86-64 processor.
+std::int64_t count_set_bits(BytesView bytes) {
+#if defined(__x86_64__)
+  if (__builtin_cpu_supports("avx512vpopcntdq")) return count_avx512(bytes);
+  if (__builtin_cpu_supports("popcnt")) return count_popcnt(bytes);
+#endif
+  return count_by_words(bytes);
 }
 
 Reply bitcount(const ReadContext& context, const Request& request) {
@@ -131,7 +162,10 @@ std::int64_t find_bit(const StringValue& value, BitRange range, bool bit) {
   while (pos < range.limit && bit_at(value, pos) != bit) {
     if (++pos % 8 != 0) continue;
     value.visit(byte_index(pos), byte_index(range.limit - pos), [&](BytesView chunk) {
-      const std::size_t found = chunk.find_first_not_of(bit ? '\0' : '\xFF');
+      const char other = bit ? '\0' : '\xFF';
+      // Comparing the chunk with itself at an offset of one byte is a fast test for equal bytes.
+      const bool can_skip = chunk.starts_with(other) && chunk.starts_with(chunk.substr(1));
+      const std::size_t found = can_skip ? BytesView::npos : chunk.find_first_not_of(other);
       pos += 8 * static_cast<std::int64_t>(std::min(found, chunk.size()));
       return found == BytesView::npos;
     });
