@@ -1,5 +1,7 @@
 #include "value_class.hpp"
 
+#include <string>
+
 namespace kvcluster::python {
 namespace {
 
@@ -39,6 +41,9 @@ void add_value_protocol(py::handle type, const std::vector<const char*>& names) 
   type.attr("__match_args__") = py::tuple(py::cast(names));
   define("__repr__", repr);
   define("__eq__", equal);
+  define("__setattr__", [](py::handle /*self*/, const std::string& name, py::handle /*value*/) {
+    throw py::attribute_error("cannot set '" + name + "', because the value is immutable");
+  });
   define("__hash__", [](py::handle self) { return py::hash(field_values(self)); });
 }
 

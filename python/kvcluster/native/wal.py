@@ -61,6 +61,7 @@ class Wal:
     def __init__(self, native: _core.wal.Wal, lock: _DirectoryLock) -> None:
         self._native = native
         self._lock = lock
+        self._recovered = native.recovered  # This object keeps the converted entries.
 
     @classmethod
     def create(
@@ -185,7 +186,7 @@ class Wal:
     @property
     def recovered(self) -> WalRecovered:
         """The contents of the log when it was opened."""
-        return self._native.recovered
+        return self._recovered
 
     @property
     def base(self) -> EntryId:

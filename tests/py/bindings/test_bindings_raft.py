@@ -325,7 +325,16 @@ def test_values_are_immutable() -> None:
     entry = Entry(1, 1, EntryKind.COMMAND, b"x")
     with pytest.raises(AttributeError):
         entry.payload = b"y"  # type: ignore[misc]
-    assert isinstance(AppendEntries(entries=(entry,)).entries, tuple)
+    append = AppendEntries(entries=(entry,))
+    assert isinstance(append.entries, tuple)
+    with pytest.raises(AttributeError):
+        append.unknown = ()  # type: ignore[attr-defined]
+
+
+def test_indexing_a_nested_field_copies_nothing() -> None:
+    message = Message(1, 2, 1, AppendEntries(entries=(Entry(1, 1, EntryKind.COMMAND, b"x"),)))
+    assert isinstance(message.body, AppendEntries)
+    assert message.body.entries[0] is message.body.entries[0]
 
 
 def test_repr_lists_fields() -> None:

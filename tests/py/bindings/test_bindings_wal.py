@@ -43,6 +43,8 @@ def test_synced_entries_are_recovered(tmp_path: Path) -> None:
         assert wal.durable_position == appended
     with Wal.open(tmp_path, node=1) as wal:
         assert wal.recovered.entries == (entry(1), entry(2, payload=b""))
+        first = wal.recovered.entries[0]
+        assert wal.recovered.entries[0] is first, "each access would copy the whole log"
         assert wal.recovered.hard_state == HardState(1, 1)
         assert (wal.base, wal.last) == (EntryId(0, 0), EntryId(1, 2))
 
