@@ -1,15 +1,16 @@
 // Splits the traffic of a client connection into requests and replies, for the fault proxies.
 #include <pybind11/stl.h>
 
+#include <algorithm>
 #include <cstdint>
 #include <optional>
 #include <utility>
 #include <vector>
 
+#include "base/integer.hpp"
 #include "bindings.hpp"
 #include "kv/commands/command_table.hpp"
 #include "wire/resp_parser.hpp"
-#include "wire/resp_reply_parser.hpp"
 
 namespace kvcluster::python {
 namespace {
@@ -35,12 +36,8 @@ class MessageBuffer {
 
  protected:
   [[nodiscard]] bool is_empty() const { return start_ == buffer_.size(); }
-  template <typename Parser>
-  Parser::Outcome parse(Parser& parser) {
-    const auto outcome = parser.parse(BytesView(buffer_).substr(parsed_));
-    if (outcome != Parser::Outcome::kError) parsed_ += parser.consumed();
-    return outcome;
-  }
+  [[nodiscard]] BytesView unparsed() const { return BytesView(buffer_).substr(parsed_); }
+  void advance(std::size_t size) { parsed_ += size; }
   py::bytes take_parsed() {
     const std::size_t start = std::exchange(start_, parsed_);
     return {BytesView(buffer_).substr(start, parsed_ - start)};
@@ -57,10 +54,12 @@ class RequestReader : public MessageBuffer {
   std::optional<std::pair<py::bytes, std::vector<py::bytes>>> next() {
     using Parsed = wire::RespParser::Outcome;
     if (is_empty()) return std::nullopt;
-    const Parsed outcome = parse(parser_);
+    const Parsed outcome = parser_.parse(unparsed());
+    if (outcome == Parsed::kError) return {{take_rest(), {}}};
+    advance(parser_.consumed());
     if (outcome == Parsed::kNeedMore) return std::nullopt;
     if (outcome == Parsed::kCommand) return {{take_parsed(), to_words(parser_.args())}};
-    return {{outcome == Parsed::kError ? take_rest() : take_parsed(), {}}};
+    return {{take_parsed(), {}}};
   }
 
  private:
@@ -69,20 +68,39 @@ class RequestReader : public MessageBuffer {
       {.max_bulk_bytes = kMaxBytes, .max_dropped_bytes = kMaxBytes, .max_query_buffer = kMaxBytes}};
 };
 
+// Finds the end of a reply by counting its elements. Decoding them would cost more than the client
+// spends on the reply.
 class ReplyReader : public MessageBuffer {
  public:
   std::optional<py::bytes> next() {
-    using Parsed = wire::RespReplyParser::Outcome;
-    if (is_empty()) return std::nullopt;
-    const Parsed outcome = parse(parser_);
-    if (outcome == Parsed::kNeedMore) return std::nullopt;
-    if (outcome == Parsed::kError) return take_rest();
-    static_cast<void>(parser_.take_reply());
+    while (missing_ > 0) {
+      const BytesView input = unparsed();
+      const auto end = static_cast<std::size_t>(std::ranges::find(input, '\n') - input.begin());
+      if (end == input.size()) return std::nullopt;
+      const char type = input.front();
+      const bool is_blob = type == '$' || type == '!' || type == '=';
+      const bool is_map = type == '%' || type == '|';
+      std::size_t size = end + 1;
+      if (is_blob || is_map || type == '*' || type == '~' || type == '>') {
+        const std::int64_t count = parse_integer(input.substr(1, end - 2)).value_or(-1);
+        const bool has_content = count >= 0 && count <= kMaxCount;  // a null has none
+        if (has_content && is_blob) {
+          size += static_cast<std::size_t>(count) + 2;
+          if (size > input.size()) return std::nullopt;
+        } else if (has_content) {  // An attribute precedes the element that it describes.
+          missing_ += (is_map ? 2 * count : count) + (type == '|' ? 1 : 0);
+        }
+      }
+      advance(size);
+      --missing_;
+    }
+    missing_ = 1;
     return take_parsed();
   }
 
  private:
-  wire::RespReplyParser parser_;
+  static constexpr std::int64_t kMaxCount = std::int64_t{1} << 32U;
+  std::int64_t missing_ = 1;  // elements of the current reply
 };
 
 std::vector<py::bytes> keys_of(const std::vector<BytesView>& words) {
