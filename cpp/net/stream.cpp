@@ -1,6 +1,12 @@
 #include "net/stream.hpp"
 
 namespace kvcluster::net {
+namespace {
+
+// Sixteen TLS records. Their ciphertext is still in the processor's cache when it is sent.
+constexpr std::size_t kMaxEncryptedBytes = 256U << 10U;
+
+}  // namespace
 
 void Stream::begin_tls(std::unique_ptr<TlsChannel> tls, BytesView read_ahead,
                        std::function<void(const Status&)> done) {
@@ -41,7 +47,21 @@ std::size_t Stream::write_some(const asio::const_buffer& bytes, std::error_code&
 
 std::size_t Stream::write_some(const std::vector<asio::const_buffer>& buffers,
                                std::error_code& error) {
-  return tls_ ? write_some(buffers.front(), error) : socket_.write_some(buffers, error);
+  if (!tls_) return socket_.write_some(buffers, error);
+  // OpenSSL would make a system call for each record of 16 KiB.
+  if (encrypted_bytes_ == 0) {
+    for (asio::const_buffer rest : buffers) {
+      while (rest.size() > 0 && encrypted_bytes_ < kMaxEncryptedBytes) {
+        const std::size_t size = tls_->write(
+            TlsChannel::kNoSocket, static_cast<const char*>(rest.data()), rest.size(), error);
+        if (error) return 0;
+        rest += size;
+        encrypted_bytes_ += size;
+      }
+    }
+  }
+  error = tls_->send_buffered(socket_.native_handle());
+  return error ? 0 : std::exchange(encrypted_bytes_, 0);
 }
 
 void Stream::shutdown_send() {
@@ -54,6 +74,7 @@ void Stream::close() {
   ++generation_;
   std::error_code ignored;
   socket_.close(ignored);
+  encrypted_bytes_ = 0;
   tls_.reset();
 }
 

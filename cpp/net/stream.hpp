@@ -62,7 +62,8 @@ class Stream {
     wait_to_read(buffer, std::move(handler));
   }
   std::size_t write_some(const asio::const_buffer& bytes, std::error_code& error);
-  // Writes as much of `buffers` as possible in one call.
+  // Writes as much of `buffers` as possible in one call. After would_block, the next write must
+  // use this overload and start with the same bytes.
   std::size_t write_some(const std::vector<asio::const_buffer>& buffers, std::error_code& error);
 
   // Shuts down the sending side of the connection.
@@ -94,7 +95,8 @@ class Stream {
 
   Socket socket_;
   std::unique_ptr<TlsChannel> tls_;
-  std::uint64_t generation_ = 0;  // incremented by close()
+  std::uint64_t generation_ = 0;     // incremented by close()
+  std::size_t encrypted_bytes_ = 0;  // plaintext whose records are not completely sent
 };
 
 }  // namespace kvcluster::net

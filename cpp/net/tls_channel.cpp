@@ -64,7 +64,8 @@ struct SocketBio {
     auto& channel = *static_cast<TlsChannel*>(BIO_get_data(bio));
     const BytesView bytes(data, static_cast<std::size_t>(size));
     BIO_clear_retry_flags(bio);
-    if (channel.socket_ == TlsChannel::kNoSocket) {
+    // A record must not overtake those that wait for send_buffered().
+    if (channel.socket_ == TlsChannel::kNoSocket || !channel.output_.empty()) {
       channel.output_ += bytes;
       return size;
     }

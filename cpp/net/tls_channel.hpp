@@ -51,6 +51,7 @@ class TlsChannel {
 
   // These allow the handshake to be computed on another thread. handshake(kNoSocket) consumes the
   // input from receive() and buffers its output for send_buffered(). Both return socket errors.
+  // write(kNoSocket) buffers its output too, so that one system call can send many records.
   static constexpr int kNoSocket = -1;
   std::error_code receive(int socket);
   std::error_code send_buffered(int socket);
@@ -76,7 +77,7 @@ class TlsChannel {
   int socket_ = kNoSocket;  // the socket of the current call
   Bytes input_;             // retains all input until the handshake completes
   std::size_t input_consumed_ = 0;
-  Bytes output_;  // handshake output for send_buffered()
+  Bytes output_;  // for send_buffered()
   std::string last_error_;
   std::uint32_t writes_ = 0;  // since the last key update
   bool handshaking_ = true;

@@ -84,6 +84,8 @@ TEST_F(PeerSecretTest, DeliversLargeMessages) {
   }
   ASSERT_TRUE(loop.run_until([&] { return node2.received.size() == sent.size(); }));
   EXPECT_TRUE(node2.received == sent);
+  const auto& written = loop.flush_queue.peer_traffic.out;
+  EXPECT_GT(written.bytes / written.calls, 128U << 10U) << "a write must carry many TLS records";
 }
 
 TEST_F(PeerSecretTest, RejectsWrongSecret) {
