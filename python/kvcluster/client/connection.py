@@ -170,9 +170,9 @@ class FailoverConnection(UnixSocketMixin):
             self.socket_timeout, self.socket_connect_timeout = configured
 
     def _wrap_socket_with_ssl(self, sock: Any) -> Any:
-        match type(self).__bases__:
-            case (first, base) if first is FailoverConnection:  # See `enable_failover`.
-                return tls_contexts.wrap_socket(self, base, sock)
+        *mixins, base = type(self).__bases__
+        if FailoverConnection in mixins:  # Otherwise a subclass may have its own TLS settings.
+            return tls_contexts.wrap_socket(self, base, sock)
         return super()._wrap_socket_with_ssl(sock)  # type: ignore[misc]
 
     def _attempt(self, attempt: Attempt) -> Outcome:

@@ -418,6 +418,9 @@ async def test_new_client_loads_the_cas_only_after_a_change(
                 assert await maybe_await(client.ping())
             del client
             gc.collect()
+        make = tls_cluster.async_client if api.Client is AsyncClient else tls_cluster.client
+        async with using(make(**options)) as client:
+            assert await maybe_await(client.ping())
         assert create.call_count == 1
     shutil.copy(authority.file, ca_file)
     async with using(api.Client(tls_cluster.nodes, timeout=3, **options)) as client:
