@@ -170,6 +170,10 @@ void Host::on_message(NodeId from, const replica::PeerMessage& message) {
   if (world_.on_delivered) world_.on_delivered(id_, message);
   frontend_->clients().presence().receive(from, message);
   const auto* const raft_message = std::get_if<raft::Message>(&message);
+  if (is_serving()) {
+    world_.outages.on_heard(id_, replica().core().configuration(),
+                            static_cast<std::uint8_t>(from.value()), world_.scheduler.now());
+  }
   const bool leads = is_serving() && replica().core().role() == raft::Role::kLeader;
   if (leads && std::holds_alternative<replica::ReadIndexRequest>(message))
     world_.outages.on_read_request(static_cast<std::uint8_t>(from.value()), world_.scheduler.now());

@@ -73,6 +73,7 @@ Task ProxiedWorkloads::consume(RespClient& client, Bytes queue) {
     // A node may return a pop whose reply is still on its way, but only after an outage.
     const bool has_just_moved =
         connection->attached_at() > sent && connection->node() != nullptr &&
+        connection->replier_attached_at() == connection->attached_at() &&
         now() - connection->attached_at() < Outages::kMinOutage &&
         connection->node()->host().is_serving() &&
         connection->node()->host().replica().service().long_absence_ended_at() == Instant::min();
@@ -115,8 +116,8 @@ Task ProxiedWorkloads::take_locks(RespClient& client) {
     if (response.is_nil()) client.report(Check::kProxy, "SET NX found its own key");
     // The cluster time may stand still during an election, so only an expired key is certain.
     const Host* const host = newest_host();
-    if (response.ok() && connection->attached_at() - kTtl > created_by && host != nullptr &&
-        now() - connection->attached_at() < Outages::kMinOutage &&
+    if (response.ok() && connection->replier_attached_at() - kTtl > created_by && host != nullptr &&
+        now() - connection->replier_attached_at() < Outages::kMinOutage &&
         to_number(peek_at(*host, {"EXISTS", key})) == 0)
       client.report(Check::kProxy, "got a lock that had expired before the move");
   }

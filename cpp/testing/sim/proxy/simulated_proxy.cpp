@@ -239,6 +239,7 @@ void SimulatedProxy::read_client(Connection& connection) {
 void SimulatedProxy::send_to_client(ClientId client, BytesView bytes) {
   Connection& connection = *connections_.at(client);
   if (!connection.has_hung_up_) connection.received_ += bytes;
+  connection.replier_attached_at_ = connection.attached_at_;
   connection.notify();
 }
 

@@ -137,6 +137,8 @@ class SimulatedProxy::Connection final : public ClientEnd,
 
   // The time at which the proxy last connected it to a node.
   [[nodiscard]] Instant attached_at() const { return attached_at_; }
+  // The same for the node that sent its last reply.
+  [[nodiscard]] Instant replier_attached_at() const { return replier_attached_at_; }
   // The time at which the proxy last sent something to a node.
   [[nodiscard]] Instant sent_at() const { return sent_at_; }
   // The node's end of its link, or nullptr.
@@ -155,6 +157,7 @@ class SimulatedProxy::Connection final : public ClientEnd,
   std::unique_ptr<Channel> channel_;
   std::uint64_t attempts_ = 0;
   Instant attached_at_{};
+  Instant replier_attached_at_{};
   Instant sent_at_{};
   bool has_hung_up_ = false;
   bool is_hang_up_read_ = false;

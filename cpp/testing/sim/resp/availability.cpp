@@ -38,6 +38,7 @@ Task RespWorkloads::probe_node(RespClient& client) {
     co_await client.sleep_up_to(std::chrono::milliseconds(300));
     client.connect_to(client.choose_host(/*any_node=*/true), Link::kPrompt);
     const Instant connected_at = now();
+    Duration lateness = world_.scheduler.lateness();
     for (int i = 0; i < 3 && client.is_open(); ++i) {
       const std::vector<Bytes>& command = commands[random.below(commands.size())];
       const Instant sent = now();
@@ -45,7 +46,8 @@ Task RespWorkloads::probe_node(RespClient& client) {
       Response response;
       while (!response.reply && client.is_open()) {
         response = co_await client.listen(kSampleInterval);
-        check_not_kept(client, connected_at, world_.scheduler.lateness());
+        lateness = std::max(lateness, world_.scheduler.lateness());
+        check_not_kept(client, connected_at, lateness);
       }
       if (command[0] != "PING") {
         if (response.is_error("LOADING") || response.is_error("TRYAGAIN"))
@@ -64,13 +66,15 @@ Task RespWorkloads::stay_connected(RespClient& client, Host& host) {
     co_await client.sleep_up_to(std::chrono::milliseconds(300));
     client.connect_to(host, Link::kPrompt);
     const Instant connected_at = now();
+    Duration lateness = world_.scheduler.lateness();
     co_await client.call("SELECT", 0);
     // A client that is blocked, or whose command fails, can be closed for other reasons.
     const bool is_idle = client.is_open() && client.random().chance(2, 3);
     if (!is_idle) client.send("BLPOP", "empty", 0);
     while (client.is_open() && now() - connected_at < std::chrono::seconds(20)) {
       co_await client.listen(kSampleInterval);
-      check_not_kept(client, connected_at, world_.scheduler.lateness());
+      lateness = std::max(lateness, world_.scheduler.lateness());
+      check_not_kept(client, connected_at, lateness);
     }
     if (!is_idle || client.is_open() || client.stream()->has_exited()) continue;
     // A node that its leader does not hear counts as having no leader.

@@ -24,6 +24,22 @@ void Outages::on_message(std::uint8_t leader, const raft::Configuration& members
   for (const std::uint8_t node : {kCluster, leader, member}) on_contact(node, now);
 }
 
+void Outages::on_heard(std::uint8_t node, const raft::Configuration& members, std::uint8_t member,
+                       Instant now) {
+  Node& record = nodes_[node];
+  record.heard_any_at[node] = record.heard_any_at[member] = now;
+  const Instant time =
+      raft::quorum_value(members, [&](NodeId id) { return record.heard_any_at[id.value()]; });
+  const Silence gap{std::exchange(record.majority_heard_at, time), time};
+  if (gap.end - gap.begin > kMinOutage) record.cut_offs.push_back(gap);
+}
+
+bool Outages::was_cut_off(std::uint8_t node, Instant since, Instant until) const {
+  return std::ranges::any_of(nodes_[node].cut_offs, [&](const Silence& gap) {
+    return gap.begin <= until && since <= gap.end;
+  });
+}
+
 void Outages::on_disk_resumed(std::uint8_t node, Instant now) {
   for (Silence& hang : nodes_[node].disk_hangs) hang.end = std::min(hang.end, now);
 }

@@ -33,6 +33,9 @@ class Outages {
   // Called when a leader receives a Raft message of its term from `member`.
   void on_message(std::uint8_t leader, const raft::Configuration& members, std::uint8_t member,
                   Instant now);
+  // Called when a serving node receives any message from `member`.
+  void on_heard(std::uint8_t node, const raft::Configuration& members, std::uint8_t member,
+                Instant now);
   // Called when a leader receives a request for a read index.
   void on_read_request(std::uint8_t member, Instant now) { nodes_[member].read_requested_at = now; }
   // A node with a hung disk may still answer heartbeats, but it cannot follow the leader.
@@ -57,6 +60,9 @@ class Outages {
     return nodes_[node].silences;
   }
 
+  // Returns true if the node heard no majority for over kMinOutage, at some time in this period.
+  [[nodiscard]] bool was_cut_off(std::uint8_t node, Instant since, Instant until) const;
+
   // A node measures its outages with its own clock, and learns of them late. These two return true
   // if the node has failed between `begin` and `end`, or may have acted on an outage in that time.
   // Requires: `end` is not in the future.
@@ -76,6 +82,9 @@ class Outages {
     bool leads_alone = false;
     std::array<Instant, 8> heard_at{};          // from each member, while this node was the leader
     std::array<Instant, 8> heard_working_at{};  // the same, but only while its disk did not hang
+    std::array<Instant, 8> heard_any_at{};      // from each member, in any role
+    Instant majority_heard_at{};
+    std::vector<Silence> cut_offs;
     std::vector<Silence> silences;
     std::vector<Silence> disk_hangs;
     std::vector<Silence> pauses;
