@@ -18,7 +18,7 @@
 
 namespace kvcluster::frontend {
 
-class Clients;
+class Clients;  // NOLINT(cppcoreguidelines-virtual-class-destructor): Clients is final
 
 // It must exist until is_finished(), because its channels outlive the connection.
 class ProxyLink final : public wire::Link {

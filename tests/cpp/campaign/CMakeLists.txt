@@ -27,7 +27,7 @@ foreach(mutant IN ITEMS
         HangUpDropsInput NilWithoutTimeout PopSentAfterHangUp WriteOvertakesConfirmation
         ChangedKeyEvicted ReadFindsDueKey ReadIndexWithoutTime SecondClusterServes
         MajorityForms FollowerReadBeforeNoop ClientsStay
-        SubscribeGetsLoading AbandonedWriteRuns UnreadInputRuns StaleForwardAccepted AbsenceIgnored
+        SubscribeGetsLoading AbandonedWriteRuns UnreadInputRuns StaleForwardAccepted
         OutageConfirmsPop ReplyBeforeApply ReplyBeforeInvalidation
         RetransmittedInputRuns UnsubscribeBeforeCatchUp
         OldEpochAccepted ResumeBeforeFence SavedReplyIgnored OvertakenWriteRuns OvertakenReadRuns
@@ -44,6 +44,9 @@ add_test(NAME Mutants.SimulatorFindsFollowerReadsUnreported
 # Few seeds cut a leader off just before it confirms a pop.
 add_test(NAME Mutants.SimulatorFindsConfirmationWithoutMajority
          COMMAND kv_sim_mutants --first 180 --seeds 100 --jobs 2 ConfirmationWithoutMajority)
-set_tests_properties(Mutants.SimulatorFindsFollowerReadsUnreported
+# Few seeds delay a client's write through a long absence.
+add_test(NAME Mutants.SimulatorFindsAbsenceIgnored
+         COMMAND kv_sim_mutants --first 101 --seeds 100 --jobs 2 AbsenceIgnored)
+set_tests_properties(Mutants.SimulatorFindsFollowerReadsUnreported Mutants.SimulatorFindsAbsenceIgnored
                      Mutants.SimulatorFindsConfirmationWithoutMajority
                      PROPERTIES TIMEOUT ${KVCLUSTER_TEST_TIMEOUT_S})

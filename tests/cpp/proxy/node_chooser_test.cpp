@@ -47,7 +47,7 @@ class NodeChooserTest : public ::testing::Test {
 
   std::optional<CheckResult> check(std::optional<CheckResult>& running, Outcome outcome) const {
     const bool hangs = outcome == Outcome::kUnreachable || outcome == Outcome::kUnanswered;
-    const CheckResult next{outcome, reason, now};
+    CheckResult next{outcome, reason, now};
     if (!running && !hangs) return next;
     if (!running) running = next;
     if (now - running->started_at < kCheckTimeout) return std::nullopt;

@@ -1,4 +1,6 @@
 // The table "Commands in flight" of docs/reference/proxy.md.
+#include <fmt/format.h>
+
 #include "frontend/proxied/proxied_fixture.hpp"
 #include "kv/commands/queue/redelivery.hpp"
 
@@ -218,7 +220,8 @@ TEST_F(InFlight, ReadBeforeAnAppliedWriteNeverSeesALaterState) {
     call(
         "FLUSHALL; SELECT 2; MSET k 2 other 2; SELECT 0; SET k 1; HSET h f v; RPUSH l 1; "
         "XADD s * f v; XGROUP CREATE s g 0");
-    EXPECT_THAT(after_loss(read + ";" + write), MatchesRegex(lost_read + ".*")) << read << write;
+    EXPECT_THAT(after_loss(fmt::format("{};{}", read, write)), MatchesRegex(lost_read + ".*"))
+        << read << write;
   }
 }
 

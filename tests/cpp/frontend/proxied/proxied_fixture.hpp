@@ -123,7 +123,7 @@ class ProxiedTest : public ClientsTest {
 };
 
 // Returns a function that replaces a part of what a proxy sends after a move.
-inline auto replacing(Bytes old_part, Bytes new_part) {
+inline auto replacing(const Bytes& old_part, const Bytes& new_part) {
   return [=](Bytes& bytes) { bytes.replace(bytes.find(old_part), old_part.size(), new_part); };
 }
 
