@@ -91,16 +91,17 @@ Status load_ca(SSL_CTX* context, const std::string& ca) {
 // The digest does not depend on the order of the certificates or on the format of their file.
 std::string digest_of_cas(SSL_CTX* context) {
   std::set<Bytes> certificates;
-  const auto* const objects = X509_STORE_get0_objects(SSL_CTX_get_cert_store(context));
-  for (int index = 0; index < sk_X509_OBJECT_num(objects); ++index) {
-    const X509* const certificate = X509_OBJECT_get0_X509(sk_X509_OBJECT_value(objects, index));
-    if (certificate == nullptr) continue;
+  auto* const stored = X509_STORE_get1_all_certs(SSL_CTX_get_cert_store(context));
+  KV_CHECK(stored != nullptr, "cannot list the CA certificates");
+  for (int index = 0; index < sk_X509_num(stored); ++index) {
+    const X509* const certificate = sk_X509_value(stored, index);
     unsigned char* encoded = nullptr;
     const int size = i2d_X509_AUX(certificate, &encoded);  // includes its trust settings
     KV_CHECK(size > 0, "cannot encode a CA certificate");
     certificates.emplace(encoded, encoded + size);
     OPENSSL_free(encoded);
   }
+  sk_X509_pop_free(stored, X509_free);
   Bytes all;
   for (const Bytes& certificate : certificates) all += certificate;
   std::array<unsigned char, SHA256_DIGEST_LENGTH> digest{};
@@ -174,8 +175,10 @@ std::string describe_dial_error(SSL* ssl, unsigned long error) {
       return "the server requires a client certificate; set --cert and --key";
     case SSL_R_TLSV1_ALERT_UNKNOWN_CA:
     case SSL_R_SSLV3_ALERT_BAD_CERTIFICATE:
-    case SSL_R_SSLV3_ALERT_CERTIFICATE_EXPIRED:
       return fmt::format("the server rejected the client certificate ({})", openssl_reason(error));
+    case SSL_R_SSLV3_ALERT_CERTIFICATE_EXPIRED:
+      return "the server rejected the client certificate, which has expired; renew it, such as "
+             "with `kvcluster init --renew`";
     default:
       return openssl_reason(error);
   }
@@ -185,7 +188,7 @@ std::string describe_dial_error(SSL* ssl, unsigned long error) {
     case X509_V_ERR_IP_ADDRESS_MISMATCH:
       return "the server certificate is for another host; connect using a name that it lists";
     case X509_V_ERR_CERT_HAS_EXPIRED:
-      return "the server certificate has expired and must be renewed";
+      return "the server certificate has expired; renew it, such as with `kvcluster init --renew`";
     case X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT_LOCALLY:
     case X509_V_ERR_DEPTH_ZERO_SELF_SIGNED_CERT:
     case X509_V_ERR_SELF_SIGNED_CERT_IN_CHAIN:
@@ -266,8 +269,8 @@ std::unique_ptr<TlsChannel> ClientTls::dial(const std::string& host) const {
   SSL_set_connect_state(ssl);
   X509_VERIFY_PARAM* const params = SSL_get0_param(ssl);
   if (X509_VERIFY_PARAM_set1_ip_asc(params, host.c_str()) != 1) {
-    const bool host_set =
-        SSL_set1_host(ssl, host.c_str()) == 1 && SSL_set_tlsext_host_name(ssl, host.c_str()) == 1;
+    const bool host_set = X509_VERIFY_PARAM_set1_host(params, host.c_str(), 0) == 1 &&
+                          SSL_set_tlsext_host_name(ssl, host.c_str()) == 1;
     KV_CHECK(host_set, "OpenSSL rejected the host name");
   }
   return std::make_unique<TlsChannel>(ssl, kDialPolicy);

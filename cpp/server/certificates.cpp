@@ -8,6 +8,9 @@
 namespace kvcluster::server {
 namespace {
 
+constexpr const char* kRenewalAdvice =
+    "Renew it, such as with `kvcluster init --renew`, and replace the file. No restart is needed";
+
 using std::chrono::days;
 using std::chrono::sys_seconds;
 
@@ -121,16 +124,13 @@ void Certificates::check_validity() {
                            files_.certificate, format_date(current_->not_before())),
                {{"event", "certificate_too_early"}});
   } else if (current_->not_after() <= now) {
-    log_.error(fmt::format("the certificate in {} has expired, and clients will reject it. Replace "
-                           "the file; no restart is needed",
-                           files_.certificate),
+    log_.error(fmt::format("the certificate in {} has expired, and clients will reject it. {}",
+                           files_.certificate, kRenewalAdvice),
                {{"event", "certificate_expired"}});
   } else if (expires_soon()) {
-    log_.warn(
-        fmt::format(
-            "the certificate in {} expires in {} days. Replace the file; no restart is needed",
-            files_.certificate, days_left()),
-        {{"event", "certificate_expires"}, {"days_left", days_left()}});
+    log_.warn(fmt::format("the certificate in {} expires in {} days. {}", files_.certificate,
+                          days_left(), kRenewalAdvice),
+              {{"event", "certificate_expires"}, {"days_left", days_left()}});
   }
 }
 

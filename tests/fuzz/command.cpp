@@ -1,5 +1,7 @@
 // Runs client commands and encoded peer requests on two state machines. Their replies, digests and
 // table contents must be identical. Other inputs check the cost of direct entries (entry_cost.hpp).
+#include <fmt/ranges.h>
+
 #include <algorithm>
 #include <array>
 #include <vector>

@@ -232,6 +232,11 @@ constexpr LocalSubcommand kSentinelSubcommands[] = {
 };
 
 HandlerResult run_sentinel(const CommandCall& call, Parts& parts) {
+  if (equals_ignoring_case(call.args[1], "failover")) {
+    return Reply::error(
+        fmt::format("ERR unknown subcommand '{}'. Use `kvcluster transfer` to change the leader.",
+                    call.args[1]));
+  }
   call.client.chooses_node = true;
   if (call.args.size() == 3) parts.listeners.master_switch.record_name(call.args[2]);
   return run_subcommand(kSentinelSubcommands, call, parts);

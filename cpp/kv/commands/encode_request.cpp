@@ -35,6 +35,8 @@ std::unexpected<Error> unknown_command(Arguments args) {
   }
   text += quoted;
   if (is_module_command(args[0])) text += "(kvcluster has no modules, such as JSON or search)";
+  if (equals_ignoring_case(args[0], "failover"))
+    text += "(use `kvcluster transfer` to change the leader)";
   return no_such_command(text);
 }
 

@@ -1,6 +1,7 @@
 #include "testing/check/linearizability.hpp"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <iterator>

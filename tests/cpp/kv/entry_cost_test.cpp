@@ -1,6 +1,7 @@
 // Runs every direct write against the cost bound of fuzz/entry_cost.hpp.
 #include "fuzz/entry_cost.hpp"
 
+#include <fmt/ranges.h>
 #include <gtest/gtest.h>
 
 #include <sstream>

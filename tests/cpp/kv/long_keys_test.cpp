@@ -1,5 +1,6 @@
 // Keys of any length, including the empty key.
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 

@@ -124,8 +124,8 @@ class Shell(Context):
         message = ErrorReply.from_exception(error).message
         if error.status_code in ("NOAUTH", "WRONGPASS"):
             return f"{message} (type AUTH password)"
-        if "." in typed and not typed.lower().startswith("kv."):
-            return message  # The server explains that it has no modules.
+        if message.startswith("ERR unknown command") and message.endswith(")"):
+            return message  # The server has added its own advice.
         if message.startswith("ERR unknown command") and not self.router.catalog.find(typed):
             names = {name.lower(): name for name in (*self.router.catalog, *self.builtins)}
             similar = get_close_matches(typed.lower(), names, n=1)
