@@ -10,7 +10,16 @@ endif()
 set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS
              "${CMAKE_CURRENT_SOURCE_DIR}/pyproject.toml")
 
-option(KVCLUSTER_BUILD_TESTS "Define the C++ test targets (built by the target `tests`)" ON)
+# A build is a user's if pip runs it, or if another project adds this directory. PROJECT_IS_TOP_LEVEL
+# is not set yet.
+set(kv_own_build OFF)
+if(CMAKE_SOURCE_DIR STREQUAL CMAKE_CURRENT_SOURCE_DIR AND NOT SKBUILD)
+  set(kv_own_build ON)
+endif()
+
+option(KVCLUSTER_BUILD_TESTS "Define the C++ test targets (built by the target `tests`)"
+       ${kv_own_build})
+option(KVCLUSTER_WARNINGS_AS_ERRORS "Treat compiler warnings as errors" ${kv_own_build})
 option(KVCLUSTER_BUILD_PYTHON "Build the Python extension module" OFF)
 option(KVCLUSTER_STATIC_LIBRARIES "Link third-party libraries statically (for the wheel)" OFF)
 option(KVCLUSTER_WHOLE_PROGRAM
@@ -19,7 +28,7 @@ option(KVCLUSTER_COVERAGE "Instrument for gcov" OFF)
 option(KVCLUSTER_FUZZ "Instrument for libFuzzer (clang only)" OFF)
 set(KVCLUSTER_SANITIZE "" CACHE STRING "Comma-separated sanitizers for -fsanitize=")
 
-list(APPEND CMAKE_MODULE_PATH "${CMAKE_CURRENT_SOURCE_DIR}/cmake")
+list(PREPEND CMAKE_MODULE_PATH "${CMAKE_CURRENT_SOURCE_DIR}/cmake")
 include(CompilerCheck)
 project(kvcluster VERSION ${kv_version} LANGUAGES CXX
         DESCRIPTION "A Raft-replicated, durable, linearizable key-value store")

@@ -18,12 +18,14 @@ if(CMAKE_SYSTEM_PROCESSOR STREQUAL "aarch64")
   # rounded before it is added. -Wno-psabi hides notes about linking with code from GCC 9.
   add_compile_options(-fsigned-char -ffp-contract=off -Wno-psabi)
 endif()
-set(CMAKE_EXPORT_COMPILE_COMMANDS ON)
+if(PROJECT_IS_TOP_LEVEL)
+  set(CMAKE_EXPORT_COMPILE_COMMANDS ON)
+endif()
 # With the default of 8 sources per unit, half of the compile time is spent on headers.
 set(CMAKE_UNITY_BUILD_BATCH_SIZE 32)
 
 get_property(kv_multi_config GLOBAL PROPERTY GENERATOR_IS_MULTI_CONFIG)
-if(NOT CMAKE_BUILD_TYPE AND NOT kv_multi_config)
+if(PROJECT_IS_TOP_LEVEL AND NOT CMAKE_BUILD_TYPE AND NOT kv_multi_config)
   set(CMAKE_BUILD_TYPE Release CACHE STRING "Build type" FORCE)
 endif()
 
@@ -45,8 +47,8 @@ set(CMAKE_BUILD_WITH_INSTALL_RPATH ON)
 
 # Make the file names in failed checks relative to the repository. Mapping the build directory lets
 # different build directories share ccache entries.
-add_compile_options("-ffile-prefix-map=${CMAKE_BINARY_DIR}=."
-                    "-ffile-prefix-map=${CMAKE_SOURCE_DIR}/=")
+add_compile_options("-ffile-prefix-map=${PROJECT_BINARY_DIR}=."
+                    "-ffile-prefix-map=${PROJECT_SOURCE_DIR}/=")
 
 # The layers become fat LTO objects, because only targets with the property KVCLUSTER_WHOLE_PROGRAM
 # are linked with LTO.

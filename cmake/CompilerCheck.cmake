@@ -3,7 +3,8 @@
 
 function(kv_compiler_error problem compiler_package advice)
   # The libraries cannot be searched without a compiler, so the command lists all of them.
-  file(STRINGS "${CMAKE_CURRENT_FUNCTION_LIST_DIR}/debian_packages.txt" packages REGEX "-dev$")
+  file(STRINGS "${CMAKE_CURRENT_FUNCTION_LIST_DIR}/debian_packages.txt" packages
+       REGEX "-dev$|^pkgconf$")
   list(PREPEND packages ${compiler_package})
   if(KVCLUSTER_BUILD_PYTHON)
     list(APPEND packages python3-dev)

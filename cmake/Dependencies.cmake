@@ -60,6 +60,12 @@ kv_find_package(spdlog libspdlog-dev)
 kv_find_package(CLI11 libcli11-dev)
 kv_find_package(absl libabsl-dev)
 kv_find_package(nlohmann_json nlohmann-json3-dev)
+if(KVCLUSTER_STATIC_LIBRARIES)
+  # FindOpenSSL asks pkg-config which libraries libcrypto.a needs. Debian 13's needs zlib and zstd.
+  kv_find_package(PkgConfig pkgconf)
+  kv_find_library(zlib zlib.h "" zlib1g-dev)
+  kv_find_library(zstd zstd.h "" libzstd-dev)
+endif()
 set(OPENSSL_USE_STATIC_LIBS ${KVCLUSTER_STATIC_LIBRARIES})
 kv_find_package(OpenSSL libssl-dev)
 

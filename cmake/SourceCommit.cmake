@@ -16,7 +16,7 @@ if(CMAKE_SCRIPT_MODE_FILE)
   return()
 endif()
 
-set(_directory ${CMAKE_BINARY_DIR}/source_commit)
+set(_directory ${PROJECT_BINARY_DIR}/source_commit)
 set(_write ${CMAKE_COMMAND} -D SOURCE_DIR=${PROJECT_SOURCE_DIR}
            -D HEADER=${_directory}/kvcluster_commit.hpp -P ${CMAKE_CURRENT_LIST_FILE})
 execute_process(COMMAND ${_write} COMMAND_ERROR_IS_FATAL ANY)  # For tools that only configure.

@@ -31,6 +31,6 @@ kv_layer(server
 # The status page is compiled into the server as a string.
 set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS status_page.html)
 file(READ status_page.html _page)
-file(CONFIGURE OUTPUT ${CMAKE_BINARY_DIR}/generated/status_page.hpp @ONLY
+file(CONFIGURE OUTPUT ${PROJECT_BINARY_DIR}/generated/status_page.hpp @ONLY
      CONTENT "#pragma once\ninline constexpr const char* kStatusPage = R\"page(@_page@)page\";\n")
-target_include_directories(kvcluster_server SYSTEM PRIVATE ${CMAKE_BINARY_DIR}/generated)
+target_include_directories(kvcluster_server SYSTEM PRIVATE ${PROJECT_BINARY_DIR}/generated)

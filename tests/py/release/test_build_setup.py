@@ -55,6 +55,12 @@ def test_only_programs_for_users_are_built(build: Build) -> None:
     assert sorted(programs) == ["election_test", "kv_client", "kv_proxy", "kvstore"]
 
 
+def test_warnings_are_errors_except_under_pip(repository: Path, tmp_path: Path) -> None:
+    assert "-Werror" in Build(repository, tmp_path / "own").commands()
+    under_pip = "-DSKBUILD=2", "-DSKBUILD_SCRIPTS_DIR=scripts"
+    assert "-Werror" not in Build(repository, tmp_path / "pip").commands(*under_pip)
+
+
 def test_only_release_is_compiled_twice(build: Build) -> None:
     default = build.commands()
     assert not re.search(r"-fprofile|-flto|COUNT_BRANCHES|tests/cpp|MUTANTS", default)
@@ -94,6 +100,7 @@ def test_missing_compiler_is_listed_with_every_library(build: Build, tmp_path: P
     no_compiler = build.configure(compiler="missing-g++")
     assert "The C++ compiler is missing" in no_compiler.stderr
     no_libraries = build.configure(
+        "-DCMAKE_DISABLE_FIND_PACKAGE_PkgConfig=ON",
         f"-DCMAKE_FIND_ROOT_PATH={tmp_path / 'missing'}",
         *(f"-DCMAKE_FIND_ROOT_PATH_MODE_{kind}=ONLY" for kind in ("INCLUDE", "LIBRARY", "PACKAGE")),
     )
