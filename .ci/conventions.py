@@ -12,10 +12,11 @@ ROOT = Path(__file__).resolve().parents[1]
 MAX_LINES = 500
 NO_SLEEP = "wait for a condition instead of sleeping"
 IN_VIRTUAL_TIME = ROOT / "tests/py/simulated"  # A sleep is exact there, and takes no real time.
+NO_SKIP = "do not skip or disable tests"
+EXEMPT = {(NO_SLEEP, IN_VIRTUAL_TIME), (NO_SKIP, ROOT / "tests/py/support/user_namespaces.py")}
+MISSING_IN_CONDA = re.compile(r"(?<!`)\b(?:os|signal|fcntl)\.(?:memfd_|pidfd_|MFD_|F_\w*SEAL)\w*")
 FORBIDDEN_IN_TESTS = {
-    "do not skip or disable tests": re.compile(
-        r"GTEST_SKIP|DISABLED_|pytest\.(?:mark\.)?(?:skip|xfail)"
-    ),
+    NO_SKIP: re.compile(r"GTEST_SKIP|DISABLED_|pytest\.(?:mark\.)?(?:skip|xfail)"),
     NO_SLEEP: re.compile(r"\b(?:u|nano)?sleep\(|\bsleep_(?:for|until)\(|import .*\bsleep\b"),
     "poll with kvcluster.testing.wait_until": re.compile(
         r"\b(?:while|and|assert) (?:time\.)?monotonic\(\) < deadline|\S +for _ in poll\("
@@ -46,13 +47,19 @@ def violations() -> Iterator[str]:
     for file in cpp:
         for use in malformed_mutants(file.read_text()):
             yield f"{file}: write a mutant as one `if (mutated(X))` without `else`: {use}"
+    for file in (*cpp, *find_files("tests", ".cpp"), *find_files("bindings", ".cpp")):
+        if "fmt::join" in (text := file.read_text()) and "<fmt/ranges.h>" not in text:
+            yield f"{file}: include <fmt/ranges.h>, where newer versions of fmt declare fmt::join"
     for file in (*cpp, *find_files("python", ".py", ".pyi")):
         if (lines := len(file.read_text().splitlines())) > MAX_LINES:
             yield f"{file}: {lines} lines exceed the limit of {MAX_LINES}. Split the file."
+    for file in (*find_files("python", ".py"), *find_files("tests", ".py")):
+        for name in MISSING_IN_CONDA.findall(file.read_text()):
+            yield f"{file}: the Python of conda-forge lacks {name}. Use ctypes."
     for file in find_files("tests", ".cpp", ".hpp", ".py"):
         for number, line in enumerate(file.read_text().splitlines(), start=1):
             for rule, pattern in FORBIDDEN_IN_TESTS.items():
-                if pattern.search(line) and (rule, file.parent) != (NO_SLEEP, IN_VIRTUAL_TIME):
+                if pattern.search(line) and not EXEMPT & {(rule, file), (rule, file.parent)}:
                     yield f"{file}:{number}: {rule}: {line.strip()}"
     for file in find_files("tests/cpp", ".cpp"):
         layer = ROOT.joinpath(*file.relative_to(ROOT).parts[:3])

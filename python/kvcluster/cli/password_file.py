@@ -1,9 +1,9 @@
 """Reads a password file by the rules of the node (cpp/base/secret_text.hpp)."""
 
-import fcntl
 import re
-from contextlib import suppress
 from pathlib import Path
+
+from kvcluster.cli.memory_file import is_memory_file
 
 _SPACES = " \t\v\f\u00a0\u200b\u3000"
 
@@ -12,9 +12,8 @@ def read_password(path: Path) -> str:
     """Returns the first password. Raises OSError, or ValueError with the reason for a refusal."""
     with path.open("rb") as file:
         text = file.read().decode(errors="surrogateescape")
-        with suppress(OSError):  # Only a memory file has seals. It holds a value, not lines.
-            if fcntl.fcntl(file, fcntl.F_GET_SEALS) & fcntl.F_SEAL_WRITE:
-                return text
+        if is_memory_file(file):  # It holds a value, not lines.
+            return text
     lines = [line.removeprefix("\ufeff") for line in re.split("[\r\n]+", text.rstrip("\r\n"))]
     if "\0" in text or re.search("[\udc80-\udcff]", text):
         raise ValueError("the file has a NUL byte, or is not UTF-8 text. Save it as UTF-8")

@@ -7,6 +7,7 @@ import shutil
 import signal
 import subprocess
 import sys
+import tempfile
 import warnings
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager
@@ -64,7 +65,7 @@ def kvcluster(
     server, argv = _fork_server(), ["kvcluster", *map(str, args)]
     assert server.stdout is not None
     with ExitStack() as stack:
-        files = [stack.enter_context(os.fdopen(os.memfd_create("stream"))) for _ in range(3)]
+        files = [stack.enter_context(tempfile.TemporaryFile()) for _ in range(3)]
         streams = [Path(f"/proc/{os.getpid()}/fd/{file.fileno()}") for file in files]
         streams[0].write_text(stdin)
         request = argv, (cwd or Path()).absolute(), dict(os.environ), streams, namespaces

@@ -13,7 +13,7 @@ import pytest
 
 from kvcluster import Client, LocalCluster, NodeFailed, Unavailable
 from kvcluster.testing import FaultNotFired
-from kvcluster.testing.guard import Guard
+from kvcluster.testing.guard import _PIDFD_OPEN, Guard, _system_call
 from kvcluster.testing.waiting import wait_until
 from tests.py.support.clusters import StartCluster
 from tests.py.support.timing import wait_for_log
@@ -54,7 +54,7 @@ def spawn_owner(epilogue: str) -> "subprocess.Popen[str]":
 def wait_for_exit(pids: list[int]) -> None:
     for pid in pids:
         try:
-            handle = os.pidfd_open(pid)
+            handle = _system_call(_PIDFD_OPEN, pid, 0)
         except ProcessLookupError:
             continue
         assert select.select([handle], [], [], 20)[0], f"process {pid} is still running"

@@ -1,12 +1,12 @@
 """Lets the commands in a container find the node that `redis-server` has started there."""
 
-import fcntl
 import os
 import re
 from contextlib import suppress
 from pathlib import Path
 
 from kvcluster.admin.migration.redis_files import DATA_DIRECTORY
+from kvcluster.cli.memory_file import memory_file
 from kvcluster.cli.redis_server.addresses import local_host
 from kvcluster.cli.redis_server.privileges import become
 
@@ -22,16 +22,6 @@ def node_id() -> int | None:
     if text and not re.fullmatch(r"0*[1-9][0-9]{0,17}", text):
         raise ValueError(f"KVSTORE_ID must be a positive integer, not {text!r}")
     return int(text) if text else None
-
-
-def memory_file(secret: str) -> str:
-    """Returns a path with `secret` that survives exec. No disk or other user ever sees it."""
-    descriptor = os.memfd_create("secret", os.MFD_ALLOW_SEALING)
-    os.fchmod(descriptor, 0o600)
-    os.write(descriptor, os.fsencode(secret))
-    # The seal tells readers that this is a value, to which the rules for files do not apply.
-    fcntl.fcntl(descriptor, fcntl.F_ADD_SEALS, fcntl.F_SEAL_WRITE)
-    return f"/proc/self/fd/{descriptor}"
 
 
 def default_to_local_node(*, has_other_cluster: bool) -> None:

@@ -16,8 +16,9 @@ from kvcluster.admin.migration.first_start import load_redis_files
 from kvcluster.admin.migration.redis_files import DATA_DIRECTORY, RedisFiles, is_own_dump
 from kvcluster.admin.migration.start_plan import LoadFailed, StartOptions
 from kvcluster.cli.escaping import printable
+from kvcluster.cli.memory_file import memory_file
 from kvcluster.cli.redis_server import addresses, variables, volume
-from kvcluster.cli.redis_server.container import in_image, memory_file, node_id
+from kvcluster.cli.redis_server.container import in_image, node_id
 from kvcluster.cli.redis_server.listeners import (
     command_socket_flags,
     listener_flags,
