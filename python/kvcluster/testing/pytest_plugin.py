@@ -1,6 +1,7 @@
 """pytest fixtures for testing applications against a real or a simulated cluster.
 
 pytest loads this plugin automatically, so it defers its imports until a fixture is used.
+It must also load in pytest 7.2 with pluggy 1.0, which has no `wrapper=True`.
 
     def test_a_write_survives_failover(kv_sim):  # or kv_cluster
         client = kv_sim.client()
@@ -245,15 +246,15 @@ def _seed_count(item: pytest.Item) -> int | None:
     raise ValueError("use kv_seeds with the fixture kv_sim and a positive count, as kv_seeds(200)")
 
 
-@pytest.hookimpl(specname="pytest_runtest_protocol", wrapper=True, tryfirst=True)
-def pytest_search_seeds(item: pytest.Item) -> Generator[None, object, object]:
+@pytest.hookimpl(specname="pytest_runtest_protocol", hookwrapper=True, tryfirst=True)
+def pytest_search_seeds(item: pytest.Item) -> Generator[None, object, None]:
     """Precedes the wrappers of other plugins, so that each run has its own timeout."""
     count = None
     with suppress(ValueError):  # The setup reports it.
         count = _seed_count(item)
     if count and item.config.getoption("--kv-seed") is None and _search(item).run.is_reported:
         _search(item).try_seeds(count)
-    return (yield)
+    yield
 
 
 @pytest.hookimpl(tryfirst=True)
@@ -268,28 +269,27 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
         cluster._begin_test()
 
 
-@pytest.hookimpl(wrapper=True)
-def pytest_runtest_call(item: pytest.Item) -> Generator[None, None, None]:
-    """Checks the open clusters, also those that outlive the test."""
+@pytest.hookimpl(trylast=True)
+def pytest_runtest_call(item: pytest.Item) -> None:
+    """Checks the open clusters after the test has returned, also those that outlive it."""
     __tracebackhide__ = True
-    yield
     for cluster in _open_clusters():
         cluster._end_test()
     if (search := item.stash.get(_SEARCH, None)) and (summary := search.conclude()):
         item.user_properties.append((_SECTION, summary))
 
 
-@pytest.hookimpl(wrapper=True)
+@pytest.hookimpl(hookwrapper=True)
 def pytest_runtest_makereport(
     item: pytest.Item, call: pytest.CallInfo[None]
-) -> Generator[None, pytest.TestReport, pytest.TestReport]:
+) -> Generator[None, Any, None]:
     # pytest copies the result of a unittest.TestCase to `call` only during the yield.
     excinfo = next(iter(getattr(item, "_excinfo", None) or ()), call.excinfo)
     has_failed = excinfo and not excinfo.errisinstance(pytest.skip.Exception)
     if excinfo and has_failed:
         for cluster in _open_clusters():
             cluster.attach_timeline(excinfo.value)
-    report = yield
+    report: pytest.TestReport = (yield).get_result()
     lines = []
     if (search := item.stash.get(_SEARCH, None)) is not None:
         lines += search.on_report(report, has_failed=bool(has_failed))
@@ -304,7 +304,6 @@ def pytest_runtest_makereport(
             lines.append(f"logs, timeline, history and seed ({resources.seed}) are in {folder}")
     if lines:
         report.sections.append((_SECTION, "\n".join(lines)))
-    return report
 
 
 def pytest_assertrepr_compare(op: str, left: object, right: object) -> list[str] | None:

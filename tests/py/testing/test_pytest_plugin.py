@@ -4,6 +4,7 @@ from pathlib import Path
 
 import pytest
 
+from kvcluster.testing import pytest_plugin
 from tests.py.support.inner_pytest import run
 
 pytest_plugins = ["pytester"]
@@ -174,3 +175,9 @@ def test_artifacts_default_to_temporary_directory(pytester: pytest.Pytester) -> 
     result = run(pytester, source, f"--basetemp={pytester.path / 'base'}")
     result.assert_outcomes(failed=1)
     assert len(list((pytester.path / "base").rglob("seed.txt"))) == 1
+
+
+def test_hooks_use_only_the_options_of_pluggy_1_0() -> None:
+    hooks = [getattr(each, "pytest_impl", {}) for each in vars(pytest_plugin).values()]
+    assert any(options.get("hookwrapper") for options in hooks)
+    assert not any(options.get("wrapper") for options in hooks)
