@@ -28,10 +28,12 @@ class SelfSignedCertificate {
     X509_set_version(cert.get(), X509_VERSION_3);
     X509_gmtime_adj(X509_getm_notBefore(cert.get()), -60);
     X509_gmtime_adj(X509_getm_notAfter(cert.get()), 86'400);
-    X509_NAME* const name = X509_get_subject_name(cert.get());
+    X509_NAME* const name = X509_NAME_new();
     X509_NAME_add_entry_by_txt(name, "CN", MBSTRING_ASC,
                                reinterpret_cast<const unsigned char*>("node"), -1, -1, 0);
+    X509_set_subject_name(cert.get(), name);
     X509_set_issuer_name(cert.get(), name);
+    X509_NAME_free(name);
     X509_set_pubkey(cert.get(), key.get());
     X509_EXTENSION* const host =
         X509V3_EXT_conf_nid(nullptr, nullptr, NID_subject_alt_name, "IP:127.0.0.1");
