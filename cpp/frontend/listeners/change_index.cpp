@@ -83,7 +83,7 @@ void ChangeReader::rewind() {
 
 void ChangeReader::mark(const Range& range) {
   if (is_idle()) {
-    marks_ = {range};
+    marks_.assign(1, range);
     wake();
   } else if (marks_.size() == kMaxMarks || range.first.next <= marks_.back().last.next()) {
     marks_.back().last = std::max(marks_.back().last, range.last);
