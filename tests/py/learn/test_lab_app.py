@@ -49,6 +49,9 @@ class Lab:
         )
         return found
 
+    def wait_for_event(self, text: str) -> None:
+        self.wait(lambda state: text in [event["text"] for event in state["events"]], text)
+
     def wait_for_equal_checksums(self, nodes: int = 3) -> dict[str, Any]:
         return self.wait(
             lambda state: state["verdict"]["text"].startswith(f"all {nodes} nodes have the same"),
@@ -134,13 +137,16 @@ def test_write_kill_restart_and_equal_checksums(lab: Lab) -> None:
 
 def test_nodes_join_and_leave(lab: Lab) -> None:
     lab.perform("write", key="greeting", value="hello")
-    assert lab.perform("add") == "node 4 joined the cluster"
+    lab.wait(lambda state: state["leader"], "a leader")
+    lab.perform("add")
+    lab.wait_for_event("node 4 joined the cluster")
     assert [node["id"] for node in lab.wait_for_equal_checksums(nodes=4)["nodes"]] == [1, 2, 3, 4]
     assert lab.perform("partition", groups=[[4], [1, 2, 3]]).startswith("partitioned: ")
     lab.wait(lambda state: state["leader"] not in (0, 4), "a leader on the larger side")
     lab.perform("heal")
     leader = lab.wait(lambda state: state["leader"], "a leader")["leader"]
-    assert lab.perform("remove", node=leader) == f"node {leader} left the cluster"
+    lab.perform("remove", node=leader)
+    lab.wait_for_event(f"node {leader} left the cluster")
     state = lab.wait_for_equal_checksums()
     assert len(state["nodes"]) == 3
     assert leader not in {node["id"] for node in state["nodes"]}
@@ -209,5 +215,45 @@ def test_the_load_is_measured(lab: Lab) -> None:
 def test_node_that_was_killed_from_outside_can_be_removed(lab: Lab) -> None:
     os.kill(lab.cluster.pid(2), signal.SIGKILL)
     wait_until(lambda: 2 not in lab.cluster.running, "the exit")
-    assert lab.perform("remove", node=2) == "node 2 left the cluster"
+    wait_until(lambda: lab.state()["leader"], "a leader")
+    lab.perform("remove", node=2)
+    lab.wait_for_event("node 2 left the cluster")
     lab.wait_for_equal_checksums(2)
+
+
+def test_node_that_never_joined_is_shown_and_can_be_removed(
+    lab: Lab, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    plan = lab.cluster._plan
+    monkeypatch.setattr(lab.cluster, "_plan", lambda node, _: plan(node, {"join": "later"}))
+    lab.wait(lambda state: state["leader"], "a leader")
+    lab.perform("add")
+    assert [node["membership"] for node in lab.state()["nodes"]] == ["voter"] * 3 + ["joining"]
+    lab.perform("remove", node=4)
+    assert [node["id"] for node in lab.state()["nodes"]] == lab.cluster.running == [1, 2, 3]
+
+
+def test_events_show_causes_first_and_pre_votes_once() -> None:
+    with (
+        LocalCluster(5) as cluster,
+        TestClient(create_app(Controller(cluster), TOKEN, PORT), base_url=ORIGIN) as browser,
+    ):
+        lab = Lab(cluster, browser)
+        for node in (1, 2, 3):
+            lab.perform("kill", node=node)
+        earlier = len(cluster.timeline())
+        cluster.wait_for(lambda: len(cluster.timeline()) > earlier + 50, what="many pre-votes")
+        lab.perform("restart", node=1)
+        state = lab.wait(
+            lambda state: any(
+                event["node"] == 1 and event["at"] > state["markers"][-1]["at"]
+                for event in state["events"]
+            ),
+            "the logs to be read",
+        )
+    events = sorted(state["events"], key=lambda event: (event["at"], event["number"]))
+    texts = [f"{event['node']}: {event['text']}" for event in events]
+    outage = texts[texts.index("0: node 3 killed") : texts.index("0: node 1 restarted")]
+    assert any("node 3 disconnected" in text for text in outage)
+    # Each of the two actions lets a repeated event through once more.
+    assert max(outage.count(text) for text in outage if "term" in text) <= 2

@@ -14,7 +14,7 @@ import httpx2
 import pytest
 from playwright.sync_api import Browser, Locator, Page, expect
 
-from kvcluster import Client, NodeStatus
+from kvcluster import Client, NodeStatus, admin
 from kvcluster.testing.waiting import wait_until
 from tests.harness.commands import KVCLUSTER, capture
 from tests.py.support.processes import HANG_SECONDS
@@ -34,9 +34,9 @@ with patch("kvcluster.learn.lab.serve.LocalCluster", PatientCluster):
 class LabProcess:
     """A running `kvcluster lab`."""
 
-    def __init__(self, directory: Path) -> None:
+    def __init__(self, directory: Path, *flags: str) -> None:
         self.process = subprocess.Popen(
-            [sys.executable, "-c", PATIENT_COMMAND, "lab"],
+            [sys.executable, "-c", PATIENT_COMMAND, "lab", *flags],
             cwd=ROOT,
             stdout=subprocess.PIPE,
             stderr=subprocess.PIPE,
@@ -68,8 +68,8 @@ class LabProcess:
 
 
 @contextmanager
-def running_lab(directory: Path) -> Iterator[LabProcess]:
-    started = LabProcess(directory)
+def running_lab(directory: Path, *flags: str) -> Iterator[LabProcess]:
+    started = LabProcess(directory, *flags)
     try:
         yield started
     finally:
@@ -104,7 +104,7 @@ def own_page(lab: LabProcess, chromium: Browser) -> Iterator[Page]:
 
 
 @contextmanager
-def opened(lab: LabProcess, chromium: Browser) -> Iterator[Page]:
+def opened(lab: LabProcess, chromium: Browser, *, expected_error: str = "") -> Iterator[Page]:
     context = chromium.new_context()
     context.set_default_timeout(HANG_SECONDS * 1000)
     page = context.new_page()
@@ -116,9 +116,9 @@ def opened(lab: LabProcess, chromium: Browser) -> Iterator[Page]:
     )
     page.on("request", lambda request: requested_urls.append(request.url))
     page.goto(lab.address)
-    expect(page.locator("#verdict")).to_have_text(CHECKSUMS_EQUAL)
+    expect(page.locator("#verdict")).to_have_text(re.compile(r"^all \d nodes have|^only node 1"))
     yield page
-    assert errors == []
+    assert [error for error in errors if not (expected_error and expected_error in error)] == []
     assert all(url.startswith(lab.address) for url in requested_urls)
     context.close()
 
@@ -231,6 +231,99 @@ def test_panels_match_node_statuses_after_failover(own_page: Page) -> None:
     expect(charts.locator("[id^=fault-] text")).to_have_text(f"kill {old}")
     for series in ("per_second", "p50_ms", "p99_ms"):
         expect(charts.locator(f"#{series} > path")).to_have_attribute("d", re.compile("L"))
+
+
+def click(page: Page, name: str) -> None:
+    page.get_by_role("button", name=name, exact=True).click()
+
+
+def expect_members(page: Page, *nodes: str) -> None:
+    """Waits until the page shows these nodes, and checks that they are the cluster's voters."""
+    expect(page.locator("#nodes tbody th")).to_have_text(list(nodes))
+    expect(page.locator("#diagnostics")).not_to_contain_text("voter")
+    with Client([node_cell(page, wait_for_leader(page), "address").inner_text()]) as client:
+        members = [(str(member.id), member.role) for member in admin.members(client)]
+    assert members == [(node, "voter") for node in nodes]
+
+
+def test_members_change_during_each_fault(lab: LabProcess, own_page: Page) -> None:
+    page = own_page
+    members = ["1", "2", "3"]
+    for new, fault in (("4", "Kill"), ("5", "Pause"), ("6", "Isolate")):
+        victim = wait_for_leader(page)
+        click(page, "Write")  # The lab's client is now connected to the leader.
+        expect(page.locator("#result")).to_contain_text("stored")
+        click(page, f"{fault} node {victim}")
+        expect(page.locator("#result")).to_have_text(re.compile("killed|paused|partitioned"))
+        expect(page.locator("#leader")).to_have_text(re.compile(rf"leader: node [^{victim}]"))
+        click(page, "Add node")
+        members.append(new)
+        expect_members(page, *members)
+        expect(page.locator('.link[data-state="cut"]')).to_have_count(3 * (fault == "Isolate"))
+        click(page, f"Remove node {victim}")
+        members.remove(victim)
+        expect_members(page, *members)
+        assert len(lab.nodes()) == 3
+    expect(page.locator("#verdict")).to_have_text(CHECKSUMS_EQUAL)
+
+
+def test_recovery_does_not_wait_behind_other_actions(lab: LabProcess, chromium: Browser) -> None:
+    with opened(lab, chromium, expected_error="Failed to load resource") as page:
+        result = page.locator("#result")
+        click(page, "Write")
+        expect(result).to_contain_text("greeting stored")
+        # The second click arrives after the next election, as it does with default timeouts.
+        old = wait_for_leader(page)
+        click(page, "Kill leader")
+        expect(page.locator("#leader")).to_have_text(re.compile(rf"leader: node [^{old}]"))
+        new = wait_for_leader(page)
+        page.mouse.down(click_count=2)
+        page.mouse.up(click_count=2)
+        expect(result).to_have_text(f"node {old} killed")
+        click(page, f"Kill node {new}")
+        expect(page.locator("#leader")).to_have_text("no leader")
+
+        for name in ("Add node", f"Remove node {old}"):
+            click(page, name)
+            expect(result).to_contain_text(f"{name.split()[0].lower()}: there is no leader")
+        page.get_by_label("Load").select_option("500")
+        expect(page.locator('[data-field="dropped"]')).not_to_have_text("0")
+        page.get_by_label("Load").select_option("0")
+        expect(result).to_have_text("load stopped")
+        click(page, "Write")
+        expect(result).to_have_text("write pending…")
+        for _ in range(6):  # The browser's limit on connections.
+            click(page, "Write")
+        expect(result).to_have_text("not sent: the previous write is pending")
+        click(page, f"Restart node {old}")
+        expect(result).to_contain_text("greeting stored")
+        expect_members(page, "1", "2", "3")
+
+
+def test_stopped_lab_says_so(lab: LabProcess, chromium: Browser) -> None:
+    with opened(lab, chromium, expected_error="net::ERR_") as page:
+        expect(page.get_by_role("alert")).to_be_hidden()
+        lab.interrupt()
+        expect(page.get_by_role("alert")).to_contain_text("The lab has stopped")
+        expect(page.locator("#leader")).to_be_hidden()
+        expect(page.locator("#verdict")).to_be_hidden()
+        expect(page.locator(":is(button, input, select):enabled")).to_have_count(0)
+
+
+def test_default_groups_follow_the_members(tmp_path: Path, chromium: Browser) -> None:
+    with running_lab(tmp_path, "--nodes", "1") as lab, opened(lab, chromium) as page:
+        expect(page.get_by_role("button", name="Partition")).to_be_disabled()
+        for size, groups in enumerate(("1 | 2", "1 | 2 3", "1 | 2 3 4", "1 2 | 3 4 5"), 2):
+            click(page, "Add node")
+            expect_members(page, *"12345"[:size])
+            expect(page.get_by_label("Groups")).to_have_value(groups)
+
+
+def test_node_buttons_fit_a_narrow_window(page: Page) -> None:
+    for width in (1200, 800, 400):
+        page.set_viewport_size({"width": width, "height": 2000})
+        for button in page.locator("#node-1 button").all():
+            expect(button).to_be_in_viewport(ratio=0.99)
 
 
 def test_partition_input_is_validated(page: Page) -> None:

@@ -6,6 +6,7 @@ from typing import Any
 import pytest
 
 from kvcluster.client.replies import node_status
+from kvcluster.learn.lab.roster import Roster
 from kvcluster.learn.lab.tail import LogTail
 from kvcluster.learn.lab.terms import MAX_TERMS, TermHistory
 from kvcluster.learn.lab.view import (
@@ -247,6 +248,24 @@ def test_different_checksums_at_the_same_index() -> None:
 
 def test_no_comparison_when_all_nodes_are_down() -> None:
     assert compare_checksums([NodeView(1, "127.0.0.1:1", "down")])["kind"] == "none"
+
+
+# --- membership ---
+
+
+def test_roster_ignores_uncommitted_and_outdated_configurations() -> None:
+    roster = Roster([1, 2, 3])
+
+    def members_after(*ids: int, **position: Any) -> list[int]:
+        status = node(1, members=tuple(peer(id, role="voter") for id in ids), **position).status
+        assert status is not None
+        roster.update(status)
+        return list(roster.roles)
+
+    assert members_after(1, 2, last=7, commit=6) == [1, 2, 3]
+    assert members_after(1, 2, last=9, commit=7) == [1, 2]
+    assert members_after(1, 2, 3, last=5, commit=5) == [1, 2]
+    assert members_after(1, 2, 3, term=1, last=20, commit=20) == [1, 2]
 
 
 # --- metrics ---

@@ -2,6 +2,7 @@
 
 - `view`: converts node statuses to the JSON that the page renders.
 - `terms`: infers the terms of log entries.
+- `roster`: follows the membership.
 - `controller`: polls the nodes and implements the page's actions.
 - `workload`: reads, writes and generates load.
 - `charts`: draws the throughput and latency.

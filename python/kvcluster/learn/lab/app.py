@@ -127,7 +127,7 @@ def create_app(
         try:
             return JSONResponse({"done": await controller.perform(**json.loads(body))})
         except Timeout as error:
-            return JSONResponse({"error": f"outcome unknown: {error}"}, 504)
+            return JSONResponse({"error": str(error)}, 504)
         except KvError as error:
             return JSONResponse({"error": f"failed: {error}"}, 503)
         except (ValueError, KeyError, TypeError, AttributeError) as error:

@@ -5,25 +5,32 @@ import contextlib
 import itertools
 import time
 from collections import deque
-from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
-from concurrent.futures import ThreadPoolExecutor
-from typing import Any, TypeVar
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Sequence
+from typing import Any
 
+from kvcluster.asyncio import Client
+from kvcluster.client.replies import NodeStatus
+from kvcluster.errors import CommandError
 from kvcluster.learn.lab import view
+from kvcluster.learn.lab.roster import Roster
 from kvcluster.learn.lab.tail import LogTail
 from kvcluster.learn.lab.workload import Workload
 from kvcluster.testing.local_cluster import LocalCluster
 from kvcluster.testing.samples import Sample, follow_node
 
-T = TypeVar("T")
-
 _LOG_POLL_SECONDS = 0.2
-_MAX_EVENTS = 60
+_MAX_EVENTS = 200
 _MAX_NODES = 9
+# A node without a majority logs these several times a second, as it does the pre-votes.
+_RETRY_EVENTS = {"election_timeout", "pre_candidate", "vote_refused", "became_follower"}
 
 
 class Controller:
-    """Controls a started cluster for all open pages. Use it on one event loop."""
+    """Controls a started cluster for all open pages. Use it on one event loop.
+
+    It calls only those methods of `LocalCluster` that return without waiting for a majority, so
+    no action waits behind another.
+    """
 
     def __init__(self, cluster: LocalCluster) -> None:
         self._cluster = cluster
@@ -31,8 +38,7 @@ class Controller:
         self._start_time = cluster.timeline()[0].time
         self._monotonic_start = time.monotonic() - (time.time() - self._start_time)
         self._workload = Workload(self._client, clock=self._elapsed)
-        # LocalCluster blocks and is not thread-safe, so one worker makes all changes.
-        self._worker = ThreadPoolExecutor(1, thread_name_prefix="kvcluster-lab")
+        self._roster = Roster(cluster.ids)
         self._nodes: dict[int, view.NodeView] = {}
         self._pollers: dict[int, asyncio.Task[None]] = {}
         self._logs: list[LogTail] = []
@@ -40,6 +46,7 @@ class Controller:
         self._cut_links: list[tuple[int, int]] = []
         self._events: deque[view.Json] = deque(maxlen=_MAX_EVENTS)
         self._event_numbers = itertools.count()
+        self._shown_retries: set[tuple[object, ...]] = set()  # Since the last action.
         self._markers: deque[view.Json] = deque(maxlen=_MAX_EVENTS)
         self._term_starts: dict[int, int] = {}
 
@@ -57,13 +64,13 @@ class Controller:
                 task.cancel()
             await asyncio.wait(tasks)
             await self._client.aclose()
-            with self._worker:
-                await self._run_blocking(self._cluster.close)
+            self._cluster.close()
 
     def json(self) -> view.Json:
         """Returns the state that the page renders."""
         nodes = list(self._nodes.values())
         for node in nodes:
+            node.membership = self._roster.roles.get(node.id, "joining")
             if self._is_down(node.id):
                 node.condition = "down"
             elif node.id in self._paused:
@@ -107,48 +114,62 @@ class Controller:
         return await actions[action](**arguments)
 
     async def _kill(self, node: int | str) -> str:
-        if node == "leader" and not (node := view.leader_id(self._nodes.values())):
-            raise ValueError("there is no leader: wait for an election")
-        node = self._require_running(node)
-        await self._run_blocking(self._cluster.kill, node)
+        node = self._require_running(self._require_leader() if node == "leader" else node)
+        with self._recording(f"node {node} killed", f"kill {node}", fault=True) as message:
+            self._cluster.kill(node)
         self._paused.discard(node)
-        return self._record_action(f"node {node} killed", f"kill {node}", fault=True)
+        return message
 
     async def _restart(self, node: int) -> str:
         if not self._is_down(self._require_member(node)):
             raise ValueError(f"node {node} is running: kill it first")
-        await self._run_blocking(self._cluster.restart, node)
-        return self._record_action(f"node {node} restarted", f"restart {node}")
+        with self._recording(f"node {node} restarted", f"restart {node}") as message:
+            self._cluster.restart(node)
+        return message
 
     async def _add(self) -> str:
+        """Starts a node on the leader's side of the partition. The node joins by itself."""
         if len(self._nodes) >= _MAX_NODES:
             raise ValueError(f"the lab supports at most {_MAX_NODES} nodes")
-        node = await self._run_blocking(self._cluster.add_node)
+        leader = self._require_leader()
+        with self._recording("new node started", "add") as message:
+            node = self._cluster.start_joining()
+        for other in [b if a == leader else a for a, b in self._cut_links if leader in (a, b)]:
+            self._cluster.cut(node, other)
+            self._cluster.cut(other, node)
+            self._cut_links.append((node, other))
         self._monitor(node)
         self._client.learn([self._cluster.address(node)])
-        return self._record_action(f"node {node} joined the cluster", f"add {node}")
+        return message
 
     async def _remove(self, node: int) -> str:
-        if len(self._nodes) == 1:
-            raise ValueError("cannot remove the last node")
-        await self._run_blocking(self._cluster.remove_node, self._require_member(node))
-        self._pollers.pop(node).cancel()
-        del self._nodes[node]
-        self._paused.discard(node)
-        self._cut_links = [link for link in self._cut_links if node not in link]
-        return self._record_action(f"node {node} left the cluster", f"remove {node}")
+        """Asks the leader to remove a node. `_follow_members` sees the outcome."""
+        self._require_member(node)
+        # The shared client may still be connected to a paused or isolated leader.
+        leader = Client([self._cluster.address(self._require_leader())])
+        with self._recording(f"removal of node {node} requested", f"remove {node}") as message:
+            try:
+                async with leader:
+                    await leader.execute_command("KV.MEMBER", "REMOVE", node)
+            except CommandError as error:
+                if node in self._roster.roles or "is not a member" not in str(error):
+                    raise
+                self._discard(node)  # It has never joined.
+        return message
 
     async def _pause(self, node: int) -> str:
-        await self._run_blocking(self._cluster.pause, self._require_running(node))
+        with self._recording(f"node {node} paused", f"pause {node}", fault=True) as message:
+            self._cluster.pause(self._require_running(node))
         self._paused.add(node)
-        return self._record_action(f"node {node} paused", f"pause {node}", fault=True)
+        return message
 
     async def _resume(self, node: int) -> str:
         if self._require_member(node) not in self._paused:
             raise ValueError(f"node {node} is not paused")
-        await self._run_blocking(self._cluster.resume, node)
+        with self._recording(f"node {node} resumed", f"resume {node}") as message:
+            self._cluster.resume(node)
         self._paused.discard(node)
-        return self._record_action(f"node {node} resumed", f"resume {node}")
+        return message
 
     async def _partition(self, groups: Sequence[Sequence[int]]) -> str:
         """Replaces the current partition. The nodes that are not listed stay together."""
@@ -159,17 +180,19 @@ class Controller:
         sides = [side for side in (*groups, others) if side]
         if len(sides) < 2:
             raise ValueError("a partition needs at least two groups, as in 1 | 2 3")
-        await self._run_blocking(self._cluster.heal_links)
-        await self._run_blocking(self._cluster.partition, *sides)
+        layout = " | ".join(" ".join(map(str, side)) for side in sides)
+        with self._recording(f"partitioned: {layout}", "partition", fault=True) as message:
+            self._cluster.heal_links()
+            self._cluster.partition(*sides)
         pairs = itertools.combinations(sides, 2)
         self._cut_links = [link for a, b in pairs for link in itertools.product(a, b)]
-        layout = " | ".join(" ".join(map(str, side)) for side in sides)
-        return self._record_action(f"partitioned: {layout}", "partition", fault=True)
+        return message
 
     async def _heal(self) -> str:
-        await self._run_blocking(self._cluster.heal_links)
+        with self._recording("network healed", "heal") as message:
+            self._cluster.heal_links()
         self._cut_links = []
-        return self._record_action("network healed", "heal")
+        return message
 
     def _monitor(self, node: int) -> None:
         address = self._cluster.address(node)
@@ -181,14 +204,41 @@ class Controller:
             elif node not in self._paused and not self._is_down(node):
                 node_view.update(sample.status)
                 node_view.condition = "running"
+                self._follow_members(sample.status)
 
         self._pollers[node] = asyncio.create_task(follow_node(node, address, on_sample))
         self._logs.append(LogTail(self._cluster.log(node)))
 
+    def _follow_members(self, status: NodeStatus) -> None:
+        before = self._roster.roles
+        self._roster.update(status)
+        for node in list(self._nodes):
+            role = self._roster.roles.get(node)
+            if role is None and node in before:
+                self._discard(node)
+            elif role == "voter" and before.get(node) != role:
+                self._add_event(f"node {node} joined the cluster", node, time.time())
+
+    def _discard(self, node: int) -> None:
+        """Ends a node that is not a member. A paused or isolated one would not exit by itself."""
+        if self._nodes.pop(node, None) is None:
+            return
+        self._pollers[node].cancel()
+        self._cluster.kill(node)
+        self._cluster.wait_for_removal(node)
+        self._paused.discard(node)
+        self._cut_links = [link for link in self._cut_links if node not in link]
+        self._add_event(f"node {node} left the cluster", node, time.time())
+
     async def _read_logs(self) -> None:
         while True:
             for event in sorted(event for log in self._logs for event in log.events()):
-                self._add_event(event.message, event.node, event.time - self._start_time)
+                if event.name in _RETRY_EVENTS or event.fields.get("detail") == "pre-vote":
+                    retry = (event.node, event.name, event.term, event.fields.get("peer"))
+                    if retry in self._shown_retries:
+                        continue
+                    self._shown_retries.add(retry)
+                self._add_event(event.message, event.node, event.time)
                 if event.name == "became_leader" and event.term:
                     # The value is the leader's last index before it appends its no-op.
                     self._term_starts[event.term] = int(event.fields["value"]) + 1
@@ -198,17 +248,20 @@ class Controller:
         """Returns the seconds since the cluster started."""
         return time.monotonic() - self._monotonic_start
 
-    def _record_action(self, message: str, label: str, *, fault: bool = False) -> str:
-        """Adds an event and a chart marker for a user action. Returns `message`."""
-        now = self._elapsed()
-        self._add_event(message, 0, now)
-        self._markers.append({"at": round(now, 3), "label": label, "fault": fault})
-        return message
+    @contextlib.contextmanager
+    def _recording(self, message: str, label: str, *, fault: bool = False) -> Iterator[str]:
+        """Adds an event and a chart marker for a user action, dated before its effects."""
+        start = time.time()
+        marker = {"at": round(self._elapsed(), 3), "label": label, "fault": fault}
+        yield message
+        self._add_event(message, 0, start)
+        self._markers.append(marker)
+        self._shown_retries.clear()
 
-    def _add_event(self, text: str, node: int, elapsed: float) -> None:
+    def _add_event(self, text: str, node: int, wall_time: float) -> None:
         """Appends to the event list. Node 0 denotes a user action."""
-        number = next(self._event_numbers)
-        self._events.append({"number": number, "at": round(elapsed, 3), "node": node, "text": text})
+        number, at = next(self._event_numbers), round(wall_time - self._start_time, 3)
+        self._events.append({"number": number, "at": at, "node": node, "text": text})
 
     def _is_down(self, node: int) -> bool:
         return node not in self._cluster.ids or self._cluster.exit_code(node) is not None
@@ -224,5 +277,7 @@ class Controller:
             raise ValueError(f"node {member} is down: restart it first")
         return member
 
-    async def _run_blocking(self, function: Callable[..., T], *arguments: object) -> T:
-        return await asyncio.get_running_loop().run_in_executor(self._worker, function, *arguments)
+    def _require_leader(self) -> int:
+        if not (leader := self.json()["leader"]):
+            raise ValueError("there is no leader: restore a majority, and wait for the election")
+        return int(leader)

@@ -21,12 +21,14 @@ class NodeView:
 
     Attributes:
         condition: `running`, `paused`, `down` or `unresponsive`.
+        membership: Its role in the `Roster`, or `joining`.
         status: The last status received, which is kept while the node is down.
     """
 
     id: int
     address: str
     condition: str = "unresponsive"
+    membership: str = "voter"
     status: NodeStatus | None = None
     terms: TermHistory = field(default_factory=TermHistory)
 
@@ -39,6 +41,7 @@ class NodeView:
     def json(self, columns: Sequence[int], term_starts: Mapping[int, int]) -> Json:
         """Returns the node's JSON. See `log_columns` and `TermHistory.term_at`."""
         result: Json = {"id": self.id, "address": self.address, "condition": self.condition}
+        result["membership"] = self.membership
         status = self.status
         if status is None:
             return result | {"role": "", "log": []}

@@ -23,7 +23,7 @@ class Meter:
     """Counts writes by outcome and keeps a sliding window of latencies. Times are in seconds."""
 
     def __init__(self) -> None:
-        self.counts = {"acknowledged": 0, "not_applied": 0, "unknown": 0}
+        self.counts = {"acknowledged": 0, "not_applied": 0, "unknown": 0, "dropped": 0}
         self._window: deque[tuple[float, float]] = deque()
         self._history: deque[dict[str, Any]] = deque(maxlen=HISTORY_SECONDS)
 
@@ -122,5 +122,7 @@ class Workload:
                     due = self._clock()
                 due = max(due + 1 / self._rate, self._clock() - 1)  # Catch up by at most 1 s.
                 await asyncio.sleep(due - self._clock())
-                if not slots.locked():
+                if slots.locked():
+                    self._meter.counts["dropped"] += 1
+                else:
                     writes.create_task(write(number))

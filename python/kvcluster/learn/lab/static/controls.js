@@ -18,6 +18,10 @@ function parseGroups(text) {
 }
 
 export function initControls() {
+  // The second click of a double click would hit the next leader, or undo the first click.
+  document.addEventListener("click", (event) => {
+    if (event.detail > 1 && event.target.matches("[type=button]")) event.stopPropagation();
+  }, { capture: true });
   onSubmit("write", (form) => {
     sendAction("write", { key: form.get("key"), value: form.get("value") });
   });
@@ -41,7 +45,13 @@ export function initControls() {
 
 export function renderControls(state) {
   leader = state.leader;
-  followers = state.nodes.map((node) => node.id).filter((id) => id !== leader);
+  const ids = state.nodes.map((node) => node.id);
+  followers = ids.filter((id) => id !== leader);
+  for (const control of byId("partition").elements) control.disabled = ids.length === 1;
+  // The field follows its default, the largest minority against the rest, until the user edits it.
+  const size = Math.max(1, Math.floor((ids.length - 1) / 2));
+  const groups = [ids.slice(0, size), ids.slice(size)].map((group) => group.join(" ")).join(" | ");
+  byId("partition").elements.groups.defaultValue = ids.length === 1 ? "" : groups;
   byId("kill-leader").disabled = !leader;
   byId("isolate-leader").disabled = !leader || followers.length === 0;
   const rate = byId("load").elements.rate;

@@ -1,7 +1,7 @@
 // Node log events and user actions, newest first.
 import { addHtml, byId } from "./dom.js";
 
-const MAX_EVENTS = 60;
+const MAX_EVENTS = 200;
 const list = byId("events");
 let lastNumber = -1;
 

@@ -22,8 +22,12 @@ function render(state) {
 }
 
 function renderConnection(connected) {
-  byId("connection").textContent = connected ? "live" : "disconnected";
-  byId("connection").toggleAttribute("data-error", !connected);
+  if (connected) byId("connection").textContent = "live";
+  document.body.classList.toggle("stopped", !connected);
+  for (const control of document.querySelectorAll("button, input, select")) {
+    control.disabled = !connected;
+  }
+  if (!connected) cancelAnimationFrame(frame);
 }
 
 initControls();

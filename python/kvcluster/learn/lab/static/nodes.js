@@ -39,11 +39,15 @@ function updateButton(button, label, id, { disabled = false } = {}) {
   button.classList.toggle("danger", label === "Kill" || label === "Remove");
 }
 
-// Explains why a node has stale values or no leader.
+// Explains why a node has no vote, stale values or no leader.
 function renderDiagnostics(nodes) {
   const list = byId("diagnostics");
   list.replaceChildren();
-  for (const { id, condition, leader, why } of nodes) {
+  for (const { id, condition, membership, leader, why } of nodes) {
+    if (membership !== "voter") {
+      const change = membership === "outgoing" ? "is being removed" : "is not a voter yet";
+      addHtml(list, "li", {}, `Node ${id} ${change}.`);
+    }
     if (condition !== "running") {
       addHtml(list, "li", {}, `Node ${id} is ${condition}. Its last known state is shown.`);
     } else if (!leader) {
