@@ -1,11 +1,14 @@
-"""Checks that the notebooks have no outputs and that docs/notebooks is up to date."""
+"""Checks that the notebooks have no outputs, that their cells can run again, and their pages."""
 
 import json
 import re
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
 import pytest
+
+from kvcluster.testing.local_cluster import open_clusters
 
 NAMES = ["01_failover", "02_consensus_step_by_step", "03_what_if"]
 
@@ -46,3 +49,55 @@ def test_rendered_page_links_every_image(repository: Path, name: str) -> None:
     assert sorted(linked) == sorted(
         str(file.relative_to(folder)) for file in (folder / f"{name}_files").iterdir()
     )
+
+
+def code_cells(repository: Path, name: str) -> list[str]:
+    return ["".join(c["source"]) for c in cells(repository, name) if c["cell_type"] == "code"]
+
+
+@pytest.fixture
+def kernel() -> Iterator[dict[str, Any]]:
+    """The variables of a notebook. It skips the pictures, which take most of the time."""
+    variables: dict[str, Any] = {}
+    with pytest.MonkeyPatch.context() as patch:
+        for name in ("plot_hashes", "plot_logs", "plot_timeline"):
+            patch.setattr(f"kvcluster.learn.pictures.{name}", lambda *_, **__: None)
+        yield variables
+    if "resources" in variables:
+        variables["resources"].close()
+
+
+def test_failover_cells_can_run_again(
+    repository: Path, kernel: dict[str, Any], capsys: pytest.CaptureFixture[str]
+) -> None:
+    others = list(open_clusters)
+    first, *steps, last = code_cells(repository, "01_failover")
+    for cell in [first, first, *(step for step in steps for _ in range(2)), *reversed(steps)]:
+        exec(cell, kernel)
+        assert open_clusters == [*others, kernel["cluster"]]
+    assert re.search(r"\d\.\d{3} node \d: became LEADER", capsys.readouterr().out)
+    exec(last, kernel)
+    exec(last, kernel)
+    assert open_clusters == others
+    for cell in filter(re.compile(r"\b(cluster|client)\.\w+\(").search, steps):
+        with pytest.raises(AssertionError, match="run the first cell again"):
+            exec(cell, kernel)
+
+
+def test_consensus_cells_can_run_again(
+    repository: Path, kernel: dict[str, Any], capsys: pytest.CaptureFixture[str]
+) -> None:
+    def output(cell: str) -> str:
+        exec(cell, kernel)
+        return capsys.readouterr().out
+
+    code = code_cells(repository, "02_consensus_step_by_step")
+    outputs = {}
+    for cell in code:
+        outputs[cell] = output(cell)
+        assert output(cell) == outputs[cell]
+    steps = [cell for cell in code if "bench.begin" in cell]
+    for cell in reversed(steps):
+        assert output(cell) == outputs[cell]
+    with pytest.raises(ValueError, match=r"run the cell with begin\(2\) first"):
+        output(steps[-1])
