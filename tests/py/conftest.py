@@ -17,6 +17,7 @@ from playwright.sync_api import Browser, expect, sync_playwright
 from kvcluster import Client, LocalCluster
 from kvcluster.cli.shell import cluster_builtins, general_builtins
 from tests.harness.processes import free_port
+from tests.py.support import user_namespaces
 from tests.py.support.clusters import PatientCluster, StartCluster
 from tests.py.support.docs_sandbox import Sandbox
 from tests.py.support.effort import sized
@@ -65,6 +66,12 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 def pytest_collection_finish() -> None:
     # A garbage collection that scans all modules stalls the proxy between the nodes.
     gc.freeze()
+
+
+def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
+    if skipped := terminalreporter.stats.get("skipped"):
+        terminalreporter.section(f"{len(skipped)} skipped: {user_namespaces.REASON}", yellow=True)
+        terminalreporter.line(user_namespaces.ADVICE)
 
 
 @pytest.fixture(scope="session")

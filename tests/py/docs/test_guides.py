@@ -21,6 +21,7 @@ from tests.harness.processes import Process
 from tests.py.support.clusters import PatientCluster
 from tests.py.support.docs_sandbox import Sandbox, code_blocks
 from tests.py.support.repository import ROOT
+from tests.py.support.user_namespaces import require_user_namespaces
 
 GUIDES = ROOT / "docs/guides"
 
@@ -121,6 +122,7 @@ def test_every_fault_is_documented(repository: Path) -> None:
 
 
 def test_proxy_uses_the_documented_ports(tmp_path: Path) -> None:
+    require_user_namespaces()
     _, *arguments = Guide("docs/guides/connecting.md").block("Proxy", 2).split()
     expected = ["listening on 127.0.0.1:6379", *(f"kv{n}.example.com:9001" for n in (1, 2, 3))]
     log = tmp_path / "log"

@@ -16,6 +16,7 @@ from tests.harness.commands import KVCLUSTER
 from tests.harness.guide import Guide
 from tests.harness.processes import Process, free_port
 from tests.py.support.repository import ROOT
+from tests.py.support.user_namespaces import require_user_namespaces
 
 METRIC = re.compile(r"(?<!:)\bkvcluster_proxy_\w+")
 UNIT = (ROOT / "deploy/systemd/kvcluster-proxy.service").read_text()
@@ -72,6 +73,7 @@ def test_unit_retries_an_address_that_it_cannot_bind() -> None:
 
 def check_health_beside(*command: str | Path, attempts: int) -> bytes:
     """Runs a command as process 1, and returns the last exit code and output of the check."""
+    require_user_namespaces()
     script = f"""
         ip link set lo up
         (

@@ -12,6 +12,7 @@ from typing import TypeVar
 
 from kvcluster.testing.waiting import wait_until
 from tests.py.support.processes import HANG_SECONDS, kvcluster
+from tests.py.support.user_namespaces import require_user_namespaces
 
 T = TypeVar("T")
 COMMAND = [sys.executable, "-m", "kvcluster", "redis-server"]
@@ -23,6 +24,7 @@ class Machine:
     """A network namespace, a mount namespace and a directory."""
 
     def __init__(self, directory: Path, cleanup: ExitStack) -> None:
+        require_user_namespaces()
         self.directory, self._cleanup = directory, cleanup
         # As in a container, the node and the health check have their own temporary files.
         self.temporary = Path(cleanup.enter_context(tempfile.TemporaryDirectory()))

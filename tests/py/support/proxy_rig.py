@@ -15,6 +15,7 @@ from kvcluster.process.ports import ReservedPort
 from kvcluster.testing.waiting import wait_until
 from tests.py.support.fake_nodes import FakeNode
 from tests.py.support.processes import HANG_SECONDS
+from tests.py.support.user_namespaces import require_user_namespaces
 
 # The proxy checks four times a second, and leaves a node after a second.
 ENOUGH_CHECKS = 8
@@ -105,6 +106,7 @@ class Rig:
 
     def with_files(self, **texts: str) -> list[str | Path]:
         """Returns a command whose files in /etc are those of the same name in `directory`."""
+        require_user_namespaces()
         script = ""
         for name, text in texts.items():
             file = self.directory / name.replace("_", ".")
