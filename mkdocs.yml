@@ -103,7 +103,9 @@ nav:
           - What if: notebooks/03_what_if.md
 
 plugins:
-  - search
+  - search:
+      # Splits calls and qualified names. Keeps commands such as KV.MEMBER, versions and file names.
+      separator: '[\s\-,;:=/()\[\]{}"]+|(?<![A-Z])\.(?!\d|(?:toml|conf|rdb|json|ya?ml|sh)\b)'
   - mkdocstrings:
       default_handler: python
       handlers:
@@ -116,6 +118,7 @@ plugins:
             separate_signature: true
             show_root_heading: true
             show_root_full_path: false
+            show_root_members_full_path: true  # The search needs the class in the heading.
             show_signature_annotations: true
             show_source: false
             signature_crossrefs: true
@@ -133,6 +136,7 @@ markdown_extensions:
       permalink: true
 
 extra_css: [site.css]
+extra_javascript: [search.js]
 
 extra:
   generator: false

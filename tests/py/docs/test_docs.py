@@ -8,8 +8,10 @@ import sys
 from collections import defaultdict
 from pathlib import Path
 from types import UnionType
+from urllib.parse import urlsplit
 
 import pytest
+from playwright.sync_api import Browser, expect
 
 from kvcluster import native
 from tests.harness.commands import capture
@@ -108,6 +110,26 @@ def test_pages_load_no_external_resources(site: Path) -> None:
         if re.match(r"(?:https?:)?//", url)
     ]
     assert external == []
+
+
+@pytest.mark.full
+def test_search_finds_qualified_names_and_flags(site: Path, chromium: Browser) -> None:
+    with chromium.new_context() as context:
+        # The browser gets the files from this handler, and opens no connection.
+        context.route(
+            "**/*", lambda route: route.fulfill(path=site / urlsplit(route.request.url).path[1:])
+        )
+        page = context.new_page()
+        page.goto("http://localhost/index.html")
+        for query, target in (
+            ("LocalCluster.partition", "reference/python.html#kvcluster.LocalCluster.partition"),
+            ("--http-port", "reference/protocol.html#http"),
+            ("KV.MEMBER", "reference/commands.html"),
+        ):
+            field = page.get_by_role("textbox", name="Search")
+            field.clear()
+            field.press_sequentially(query)
+            expect(page.locator(f'.md-search-result a[href*="{target}"]').first).to_be_visible()
 
 
 def test_referenced_source_files_exist(repository: Path) -> None:
