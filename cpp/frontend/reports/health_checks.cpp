@@ -31,8 +31,10 @@ constexpr std::chrono::hours kArchiveGapWarningTime{24};
 constexpr std::chrono::minutes kLimitHitWarningTime{10};
 
 std::optional<Problem> node_not_ready(const MetricSource& source) {
-  const auto reason = not_ready_reason(source.parts.view);
+  auto reason = not_ready_reason(source.parts.view);
   if (!reason) return std::nullopt;
+  // The diagnosis already says that there is no leader.
+  if (reason->starts_with("no leader: ")) reason = source.parts.view.why();
   return Problem{
       fmt::format("Node {} does not serve clients ({}).", source.status.id.value(), *reason),
       source.parts.view.leader() == kNoNode || !node::accepts_commands(source.status.phase)};
@@ -262,7 +264,9 @@ std::optional<Problem> upgrade_unfinished(const MetricSource& source) {
 constexpr HealthCheck kHealthChecks[] = {
     {"node_not_ready", CheckScope::kNode, node_not_ready,
      "Follow the advice above, if there is any. Wait if the node is joining or catching up. "
-     "Otherwise start or reconnect a majority of the members."},
+     "Otherwise check the other nodes first: if they have a leader, only this node is cut off. If "
+     "they have none, start or reconnect a majority of the members. If a majority is lost for "
+     "good, see docs/runbooks/lost-quorum.md."},
     {"cannot_commit", CheckScope::kLeader, cannot_commit,
      "Check the disks of the members, and the network between them."},
     {"disk_stalled", CheckScope::kNode, disk_stalled,
@@ -270,9 +274,7 @@ constexpr HealthCheck kHealthChecks[] = {
     {"checksums_differ", CheckScope::kNode, checksums_differ,
      "Start all members, so that a majority decides which data is right. Read the log of a node "
      "that then stops. See docs/runbooks/lost-quorum.md#directories-that-contradict-each-other."},
-    {"member_down", CheckScope::kCluster, member_down,
-     "Restart the node, or check its network. If a majority of the members is lost for good, see "
-     "docs/runbooks/lost-quorum.md."},
+    {"member_down", CheckScope::kCluster, member_down, "Restart the node, or check its network."},
     {"peer_not_member", CheckScope::kNode, peer_not_member,
      "Start that node with an empty data directory and read its log, or remove it from peers."},
     {"slow_requests", CheckScope::kNode, slow_requests,
@@ -315,7 +317,8 @@ constexpr HealthCheck kHealthChecks[] = {
      "Run `kvcluster backup list ARCHIVE` to see what can be restored, and find the cause in the "
      "archiver's log. Then run CONFIG SET last-archive-gap-time 0."},
     {"certificate_expiring", CheckScope::kNode, certificate_expiring,
-     "Replace the certificate and its key. The node reloads them without a restart."},
+     "Renew the certificate, such as with `kvcluster init --renew`, and replace it and its key. "
+     "The node reloads them without a restart."},
     {"import_unfinished", CheckScope::kCluster, import_unfinished,
      "Let `kvcluster import` finish, or run it again. To keep the data as it is, run "
      "`kvcluster import --finish`."},

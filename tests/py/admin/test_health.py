@@ -483,3 +483,42 @@ def test_page_follows_the_report(start_cluster: StartCluster, chromium: Browser)
         verdict.to_contain_text("does not respond")
     assert set(requests) == {url(cluster, leader), url(cluster, leader) + "status"}
     assert errors == []
+
+
+def test_page_follows_an_outage_and_keeps_the_selection(
+    start_cluster: StartCluster, chromium: Browser
+) -> None:
+    cluster = start_cluster(nodes=5, options={"http-port": 0})
+    node, survivor = cluster.followers()[:2]
+    others = set(cluster.ids) - {node, survivor}
+    with chromium.new_context() as context:
+        page = context.new_page()
+        page.goto(url(cluster, node))
+        verdict = expect(page.get_by_role("status"))
+        verdict.to_have_text("Healthy")
+        page.locator("#members .address").nth(node - 1).select_text()
+
+        cluster.isolate(node)
+        verdict.to_contain_text("Outage: ")
+        expect(page.locator("#members")).to_contain_text(re.compile("unreachable.*unreachable"))
+        advice = page.locator("#warnings").inner_text()
+        assert advice.index("check the other nodes first") < advice.index("lost-quorum.md")
+        cluster.heal()
+        verdict.to_have_text("Healthy")
+
+        for other in others:
+            cluster.kill(other)
+        verdict.to_contain_text("Outage: ")
+        for other in others:
+            row = page.locator("#members tr").nth(other - 1)
+            expect(row).to_contain_text("voterunreachable")
+        cluster.wait_for(
+            lambda: f"Node {survivor} does not serve" in fetch(cluster, "status", node),
+            what="the other survivor's warning",
+        )
+        for _ in range(2):  # The page has drawn a report once it asks for the next one.
+            page.wait_for_event("request")
+        expect(page.locator("#warnings p")).to_have_count(1)
+        text = page.locator("body").inner_text()
+        assert (text.count("does not serve clients"), text.count("no leader")) == (1, 1)
+        assert page.evaluate("String(getSelection())") == cluster.address(node)
