@@ -284,7 +284,7 @@ groups:
           severity: warning
         annotations:
           summary: The TLS certificate of {{ $labels.instance }} expires soon.
-          description: Replace the certificate and its key. The node reloads them.
+          description: Renew it, such as with `kvcluster init --renew`, and replace its files.
       - alert: KvclusterLimitsHit
         expr: kvcluster_warning{job="kvcluster", name="limits_hit"} == 1
         for: 1m

@@ -4,7 +4,7 @@ import re
 
 _TLS_HINTS = {
     "requires TLS": "Set --cacert or KVCLUSTER_CACERT to the cluster's CA certificate.",
-    "CERTIFICATE_VERIFY_FAILED(?!.{0,40}has expired)": (
+    "certificate verify failed(?!: certificate has expired)": (
         "Check --cacert, and that the certificate lists this host name."
     ),
     "certificate has expired|ALERT_CERTIFICATE_EXPIRED": (

@@ -340,7 +340,7 @@ def test_client_rejects_untrusted_ca(tls_cluster: LocalCluster, authority: Autho
 @pytest.mark.parametrize(
     ("hosts", "days", "cpp_error", "python_error"),
     [
-        (["127.0.0.1"], -1, "has expired", "expired"),
+        (["127.0.0.1"], -1, "has expired; renew it, such as with `kvcluster init", "expired"),
         (["kv1.example"], 30, "is for another host", "not valid for"),
     ],
 )
@@ -357,7 +357,9 @@ def test_client_reports_why_certificate_is_invalid(
         assert cpp_error in kv_client("--port", port, "--cacert", authority.file, "get", "k").stderr
         with pytest.raises(Unavailable, match=python_error):
             connect(node.address, **authority.client_options())
-        assert node.logged("expired") == (days < 0)
+        assert node.logged("expired") == node.logged("kvcluster init --renew") == (days < 0)
+        errors = kvcluster("get", "k", "--nodes", node.address, "--cacert", authority.file).stderr
+        assert ("--renew" in errors, "Check --cacert" in errors) == (days < 0, days > 0)
 
 
 def test_mutual_tls_requires_trusted_client_certificate(
