@@ -29,6 +29,8 @@ def kvcluster(machine: Machine, command: str, *variables: str) -> str:
     """Runs a command like `docker exec`, whose root cannot inspect other users' processes."""
     # The other capabilities survive the change of user, because Python may be in root's home.
     limits = ["setpriv", "--bounding-set=-sys_ptrace", "--securebits=+no_setuid_fixup"]
+    if not IS_ROOT:  # The node cannot change its user, and so keeps all capabilities.
+        limits = []
     return machine.run(*limits, "env", *variables, *COMMAND[:-1], *shlex.split(command))
 
 
