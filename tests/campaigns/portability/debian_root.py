@@ -21,7 +21,7 @@ mount --rbind /dev "$root/dev"
 mount -t proc proc "$root/proc"
 exec chroot "$root" env --chdir="$home/kvcluster" "$@"
 """
-_SETTINGS = ("CMAKE_BUILD_PARALLEL_LEVEL", "PIP_INDEX_URL")
+_SETTINGS = ("CMAKE_BUILD_PARALLEL_LEVEL", "SKBUILD_CMAKE_BUILD_TYPE", "PIP_INDEX_URL")
 # The examples use fixed ports, so they get their own network.
 _EXAMPLES = """
 ip link set lo up
