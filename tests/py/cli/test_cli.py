@@ -107,7 +107,7 @@ def test_failed_first_start_cleans_up(shell: Shell, tmp_path: Path) -> None:
     before = sorted(folder.iterdir())
     failed = shell.run("up", "--port", "0")
     assert failed.returncode == 1, failed.stdout
-    assert "node 1 did not start: " in failed.stderr
+    assert re.search("node [12] did not start: ", failed.stderr)  # Either can fail first.
     assert "belongs to a cluster with different members" in failed.stderr
     assert "No node is running. Use another --dir, or the --nodes" in failed.stderr
     assert "{" not in failed.stderr and "--data-dir" not in failed.stderr

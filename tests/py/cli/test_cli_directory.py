@@ -1,5 +1,6 @@
 """The command does not trust a directory that someone else may have prepared."""
 
+import gc
 import grp
 import json
 import os
@@ -36,6 +37,13 @@ COMMANDS = (
     "restore b",
 )
 STATE = DEFAULT_DIRECTORY / "cluster.json"
+
+
+@pytest.fixture(autouse=True, scope="module")
+def collect_processes() -> Iterator[None]:
+    """Frees the Popen objects while this module's filter still ignores their warnings."""
+    yield
+    gc.collect()
 
 
 @pytest.fixture(autouse=True)

@@ -17,6 +17,8 @@ from kvcluster.cli.app import app
 from kvcluster.errors import CommandError, KvError, Unavailable
 from kvcluster.native.binaries import find_binary
 from kvcluster.process.ports import ReservedPort
+from kvcluster.testing.waiting import wait_until
+from tests.py.support.processes import HANG_SECONDS
 
 
 def run(command: str, *, code: int = 0, stdin: str = "") -> str:
@@ -168,7 +170,8 @@ def test_added_node_replaces_member_after_renewal(nodes: Nodes) -> None:
     run("init --renew")
     run(f"init --add {nodes.reserve(4)}")
     nodes.start(4, "--replaces=3")
-    assert list(roles(f"--nodes {','.join(nodes.addresses.values())} --wait 1m")) == [1, 2, 4]
+    options = f"--nodes {','.join(nodes.addresses.values())} --wait 1m"
+    wait_until(lambda: list(roles(options)) == [1, 2, 4], "the replacement", timeout=HANG_SECONDS)
 
 
 def test_named_user_adds_member(nodes: Nodes) -> None:

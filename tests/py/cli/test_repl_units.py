@@ -196,7 +196,7 @@ def test_uncertain_reply_raises_timeout(
 
     monkeypatch.setattr(Connection, "connect", lambda *_: None)
     monkeypatch.setattr(Connection, "send_command", lambda *_: None)
-    monkeypatch.setattr(Connection, "read_response", read_response)
+    monkeypatch.setattr("kvcluster.cli.node_connection.read_response", read_response)
     router = Router(["a:1"], bound="a:1")
     with pytest.raises(Timeout, match="UNCERTAIN 17"):
         router.send("INCR", b"k")
