@@ -9,7 +9,8 @@ add_library(kvcluster::version ALIAS kvcluster_version)
 target_compile_definitions(kvcluster_version INTERFACE KVCLUSTER_VERSION="${PROJECT_VERSION}")
 
 # Builds all test binaries. They are excluded from `all` to keep the default build fast.
-if(KVCLUSTER_BUILD_TESTS)
+# A project that adds this directory may have its own target of this name.
+if(PROJECT_IS_TOP_LEVEL OR KVCLUSTER_BUILD_TESTS)
   add_custom_target(tests)
 endif()
 # Ends a test that hangs. Under a sanitizer or on a busy machine, the slowest tests take minutes.

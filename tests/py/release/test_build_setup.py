@@ -100,7 +100,7 @@ def test_missing_compiler_is_listed_with_every_library(build: Build, tmp_path: P
     no_compiler = build.configure(compiler="missing-g++")
     assert "The C++ compiler is missing" in no_compiler.stderr
     no_libraries = build.configure(
-        "-DCMAKE_DISABLE_FIND_PACKAGE_PkgConfig=ON",
+        f"-DPKG_CONFIG_EXECUTABLE={tmp_path / 'missing'}",
         f"-DCMAKE_FIND_ROOT_PATH={tmp_path / 'missing'}",
         *(f"-DCMAKE_FIND_ROOT_PATH_MODE_{kind}=ONLY" for kind in ("INCLUDE", "LIBRARY", "PACKAGE")),
     )
