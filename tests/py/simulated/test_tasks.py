@@ -224,13 +224,20 @@ def test_signal_handlers_and_alarms_of_a_task_have_no_effect(kv_sim):
 
 
 def test_interrupt_ends_a_task_that_spins(monkeypatch):
+    handled = []
+
+    def interrupt_once(*_):
+        if not handled:
+            handled.append(True)
+            raise KeyboardInterrupt
+
     def spin():
-        signal.pthread_kill(threading.main_thread().ident, signal.SIGUSR1)
-        while True:
-            pass
+        while True:  # Python misses a signal that arrives just before it waits for a lock.
+            if not handled:
+                signal.pthread_kill(threading.main_thread().ident, signal.SIGUSR1)
 
     monkeypatch.setattr(scheduler, "STUCK_SECONDS", 3600)
-    handler = signal.signal(signal.SIGUSR1, signal.default_int_handler)
+    handler = signal.signal(signal.SIGUSR1, interrupt_once)
     try:
         with pytest.raises(KeyboardInterrupt), SimulatedCluster(1) as cluster:
             cluster.spawn(spin).result()

@@ -249,8 +249,8 @@ class Scheduler:
     def _switch(self, me: _Thread, successor: _Thread) -> None:
         was_redirected = set_redirected(False)
         self._current = successor
-        successor.turn.release()
         try:
+            successor.turn.release()
             self._await_turn(me)
         except BaseException:  # A signal, such as Ctrl-C, has reached the main thread.
             self.failure = self.failure or SimulationError("the simulation was interrupted")
