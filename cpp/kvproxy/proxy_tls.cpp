@@ -89,7 +89,10 @@ std::string ProxyTls::obstacle(const std::string& client_check) const {
   if (files_.certificate.empty())
     return "the proxy has no certificate. Set --tls-cert-file, --tls-key-file and --tls-ca-file";
   if (!contexts_.is_valid_now())
-    return fmt::format("the certificate in {} has expired or is not valid yet", files_.certificate);
+    return fmt::format(
+        "the certificate in {} has expired or is not valid yet. Renew it, such as with `kvcluster "
+        "init --renew`",
+        files_.certificate);
   if (contexts_.server(client_check) != nullptr) return "";
   return "the proxy cannot verify clients as the node does. Give both the same CAs in "
          "--tls-ca-file";
