@@ -67,7 +67,6 @@ class Host:
 def boot(docker: Docker, name: str, artifacts: Path) -> Host:
     docker(
         *("run", "--detach", f"--name={name}", f"--hostname={name}", "--network=hosts"),
-        f"--network-alias={name}.example.com",
         # systemd needs these capabilities to set up the unit's mount and user namespaces.
         *("--cap-add=SYS_ADMIN", "--cap-add=SYS_PTRACE", "--security-opt=apparmor=unconfined"),
         *("--cgroupns=private", "--tmpfs=/run"),
@@ -179,6 +178,7 @@ def archive_unit_survives_a_crash(host: Host) -> None:
 def proxy_unit_serves_after_a_crash_and_a_reboot(host: Host) -> None:
     guide = Guide("docs/guides/three-hosts.md")
     settings, start = (guide.block("With systemd", step) for step in (3, 4))
+    settings = settings.replace(".example.com", "")  # The certificates have the short names.
     files = "--cacert $KVCLUSTER_CACERT --cert $KVCLUSTER_CERT --key $KVCLUSTER_KEY"
     read = f"REDISCLI_AUTH=$(cat $KVCLUSTER_PASSWORD_FILE) redis-cli --tls {files} get greeting"
 

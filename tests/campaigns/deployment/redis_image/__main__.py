@@ -33,8 +33,10 @@ def testcontainers(app: Project) -> None:
     example = Guide("docs/guides/replacing-redis.md").block("Use the image with Testcontainers", 0)
     (app.shell.directory / "example.mjs").write_text(example)
     tool("npm", *NPM_INSTALL, "@testcontainers/redis@11", cwd=app.shell.directory)
-    count, url = app.shell("TESTCONTAINERS_RYUK_DISABLED=true node example.mjs").split()
-    assert (count, url.startswith("redis://localhost:")) == ("1", True)
+    # On a machine that looks like a container, the URL would otherwise name the gateway.
+    variables = "TESTCONTAINERS_RYUK_DISABLED=true TESTCONTAINERS_HOST_OVERRIDE=localhost"
+    count, url = app.shell(f"{variables} node example.mjs").split()
+    assert (count, url.startswith("redis://localhost:")) == ("1", True), (count, url)
 
 
 SCENARIOS = {

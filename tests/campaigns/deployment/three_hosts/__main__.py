@@ -150,9 +150,9 @@ def leader_dies_and_is_replaced(site: Site) -> None:
     site.wait_until_healthy(node)
     log = "docker compose logs --no-log-prefix redis"
     site.application.shell.wait_for(
-        f"{log} | grep 'kvcluster/{name(node)} is' | tail -1 | grep 'is UP.* 3 active'"
+        f"{log} | grep 'Z node {name(node)}:[0-9]* is' | tail -1 | grep 'is ready'"
     )
-    print(site.application.shell(f"{log} 2>/dev/null | grep -v '^\\[' | tail -12"))
+    print(site.application.shell(f"{log} 2>/dev/null | tail -12"))
     site.application.check_writes()
     site.application.finish_jobs()
 
