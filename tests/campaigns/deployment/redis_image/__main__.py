@@ -30,7 +30,7 @@ def starts(app: Project) -> None:
 
 def testcontainers(app: Project) -> None:
     """Version 12 needs a newer Node.js than Debian's. Ryuk's image would need a registry."""
-    example = Guide("docs/guides/replacing-redis.md").block("Use the image with Testcontainers", 0)
+    example = app.guide.block("Use the image with Testcontainers", 0)
     (app.shell.directory / "example.mjs").write_text(example)
     tool("npm", *NPM_INSTALL, "@testcontainers/redis@11", cwd=app.shell.directory)
     # On a machine that looks like a container, the URL would otherwise name the gateway.
