@@ -49,20 +49,19 @@ def _rows(section: str, *ratios: str) -> list[tuple[str, ...]]:
 
 
 def with_figures(readme: str, page: str) -> str:
-    """Returns the README with the figures of the page, unless the page lacks some of them."""
+    """Returns the README with the figures of the page."""
     sections = split_sections(page)
-    if proxies.TITLE not in sections:
-        return readme
     versions = dict(re.findall(r"\n- \*\*(.+?)\*\* ([\d.]*\d)", page))
 
     def table(rows: list[tuple[str, ...]], *peers: str) -> str:
         header = "Workload", "Operations/s", *(f"vs. {name} {versions[name]}" for name in peers)
         return TableData(header, rows).markdown()
 
-    direct = _rows(sections[throughput.TITLE], "relative to Redis", "relative to etcd")
-    proxied = _rows(sections[proxies.TITLE], "relative to Redis", "")
+    rows = _rows(sections[throughput.TITLE], "relative to Redis", "relative to etcd")
+    if proxies.TITLE in sections:
+        rows += _rows(sections[proxies.TITLE], "relative to Redis", "")
     tables = (
-        table(direct + proxied, REDIS, ETCD),
+        table(rows, REDIS, ETCD),
         "A separate run, with another load generator:",
         table(_rows(sections[replicated.TITLE], "ratio"), REPLICATED_REDIS),
     )
