@@ -20,7 +20,7 @@ def memory_file(secret: str) -> str:
         raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()), "memfd_create")
     os.fchmod(descriptor, 0o600)
     os.write(descriptor, os.fsencode(secret))
-    # The seal tells readers that this is a value, to which the rules for files do not apply.
+    # The seal marks the content as the exact secret, so it is not parsed as a password file.
     fcntl.fcntl(descriptor, _F_ADD_SEALS, _F_SEAL_WRITE)
     return f"/proc/self/fd/{descriptor}"
 
