@@ -20,40 +20,40 @@ theme:
       toggle: {icon: material/weather-sunny, name: Light}
 
 nav:
-  - Home: index.md
-  - Getting started:
+  - Start:
+      - index.md
       - Quick start: quickstart.md
       - Installation: installation.md
       - When to choose kvcluster: choosing.md
+      - When one cluster is not enough: guides/scaling.md
       - Roadmap: roadmap.md
-  - Guides:
-      - Replacing Redis: guides/replacing-redis.md
-      - Three hosts without Kubernetes: guides/three-hosts.md
+  - Use:
       - Connecting an application: guides/connecting.md
+      - Python: guides/python.md
       - Job queues: guides/job-queues.md
       - Locks: guides/locks.md
       - Configuration and watches: guides/watches.md
-      - When one cluster is not enough: guides/scaling.md
-      - A second site: guides/second-site.md
-      - Python: guides/python.md
       - Testing with faults: guides/fault-testing.md
       - The native module: guides/native.md
-  - Runbooks:
-      - runbooks/index.md
-      - Secured setup: runbooks/secured-setup.md
-      - Containers: runbooks/containers.md
-      - Kubernetes: runbooks/kubernetes.md
+  - Deploy:
+      - Replacing Redis: guides/replacing-redis.md
       - Migrating from Redis: runbooks/migration.md
+      - Containers: runbooks/containers.md
+      - Three hosts without Kubernetes: guides/three-hosts.md
+      - Secured setup: runbooks/secured-setup.md
+      - Kubernetes: runbooks/kubernetes.md
+      - A second site: guides/second-site.md
       - Sizing: runbooks/sizing.md
-      - Members: runbooks/members.md
-      - Rotating secrets: runbooks/rotating-secrets.md
-      - Backup and restore: runbooks/backup.md
-      - Dumps: runbooks/dumps.md
-      - Lost quorum: runbooks/lost-quorum.md
-      - A damaged single node: runbooks/damaged-node.md
-      - Upgrades: runbooks/upgrades.md
+  - Operate:
       - Monitoring: runbooks/monitoring.md
       - Troubleshooting: runbooks/troubleshooting.md
+      - Backup and restore: runbooks/backup.md
+      - Dumps: runbooks/dumps.md
+      - Members: runbooks/members.md
+      - Recovery: runbooks/lost-quorum.md
+      - A damaged single node: runbooks/damaged-node.md
+      - Rotating secrets: runbooks/rotating-secrets.md
+      - Upgrades: runbooks/upgrades.md
   - Reference:
       - Guarantees: reference/guarantees.md
       - Exceptions: reference/exceptions.md
@@ -87,7 +87,7 @@ nav:
       - How the proxy moves a connection: internals/proxy.md
       - Comparison with the Raft paper: internals/raft-comparison.md
       - Testing: internals/testing.md
-  - Demos and course:
+  - Course:
       - Course requirements: course/requirements.md
       - Demonstrations: course/demonstrations.md
       - Raft in pictures: course/pictures.md
