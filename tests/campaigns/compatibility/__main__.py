@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import argparse
 import sys
+from datetime import UTC, datetime
 from functools import partial
 from pathlib import Path
 
@@ -17,7 +18,7 @@ from tests.campaigns.compatibility.job_libraries import LIBRARIES, library_check
 from tests.campaigns.compatibility.juicefs import JUICEFS_MODES, JUICEFS_TITLE, run_juicefs
 from tests.campaigns.compatibility.migration import SOURCES, run_migration
 from tests.campaigns.compatibility.outcomes import PartResult
-from tests.campaigns.compatibility.page import SUMMARY_HEADINGS, Section, page, summary
+from tests.campaigns.compatibility.page import SUMMARY_HEADINGS, Section, summary, update
 from tests.campaigns.compatibility.rolling_kills import PROGRAMS, run_rounds
 from tests.campaigns.compatibility.runner import run_client_suite, run_suite, run_through_proxy
 from tests.campaigns.compatibility.script_comparison import (
@@ -31,6 +32,7 @@ from tests.campaigns.compatibility.sources import RESP_REPOSITORY
 from tests.campaigns.compatibility.suites import ClientSuite, suites
 from tests.harness import BUILD, ROOT
 from tests.harness.failures import FAILURES
+from tests.harness.machine import describe_run
 from tests.harness.packages import fetch_conda_program
 from tests.harness.servers import redis_server, redis_version, three_node_cluster
 
@@ -130,7 +132,7 @@ def _run(name: str, arguments: argparse.Namespace) -> Section:
         title, parts = _OWN_SUITES[name]
         selected = [arguments.part] if arguments.part else parts
         units = [_run_own_part(name, part, arguments) for part in selected]
-        return Section(title, "-", units, f"Tested: {', '.join(selected)}.")
+        return Section(title, "-", units, parts=selected)
     _log(f"fetching {name}")
     clones = arguments.resp_repository, arguments.bullmq_repository, arguments.redis_repository
     suite = suites(*clones)[name](_WORK_DIR)
@@ -150,6 +152,8 @@ def main() -> int:
     names = [*_OWN_SUITES, *suites()]
     if arguments.bullmq_repository is None:
         names.remove("bullmq")
+    command = f"./dev compat --only {arguments.only}" if arguments.only else "./dev compat"
+    run, today = describe_run(command, _WORK_DIR), datetime.now(UTC).date()
     sections, errors = [], []
     for name in [arguments.only] if arguments.only else names:
         try:
@@ -163,7 +167,7 @@ def main() -> int:
         if name in (*_OWN_SUITES, "clients"):
             errors += [f"failed: {failure.name}" for failure in section.unexplained]
         if not arguments.is_trial and arguments.proxy is None:
-            _PAGE.write_text(page(section, _PAGE.read_text()))
+            update(_PAGE, section, run, today)
     _log("\n".join(table(SUMMARY_HEADINGS, summary(sections))))
     for message in errors:
         print(message, file=sys.stderr)

@@ -2,8 +2,8 @@
 
 NOTE = """\
 These are the command, pipeline, lock and scripting tests of redis-py, with `kvcluster.Client` and
-`kvcluster.asyncio.Client` in place of its clients (`./dev compat --only clients`). In this section,
-a test counts if plain redis-py passes it against a cluster."""
+`kvcluster.asyncio.Client` in place of its clients. The baseline is plain redis-py against
+a cluster."""
 
 # Maps test name patterns to explanations. Any other failure makes `./dev compat` fail.
 REASONS = {

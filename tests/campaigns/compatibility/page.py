@@ -1,13 +1,18 @@
-"""Generates docs/results/compatibility.md."""
+"""Generates docs/results/compatibility.md, and the CSV file that names failed tests."""
 
 from __future__ import annotations
 
+import csv
 import re
+import textwrap
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
+from datetime import date
 from fnmatch import fnmatchcase
+from pathlib import Path
 
+from kvcluster import __version__
 from kvcluster.text.tables import markdown_table
 from tests.campaigns.compatibility.outcomes import (
     NO_REPLY,
@@ -27,10 +32,12 @@ whether your application is affected, read [Differences from Redis](../reference
 _METHODOLOGY = """\
 A third-party test counts only if it passes on the baseline in the same setup. This excludes stress
 tests, tests that start their own servers or use no server, and tests that need `DEBUG`, modules,
-Redis Cluster or a newer Redis version. Suites without a version are this project's own.
+Redis Cluster or a newer Redis version. Suites without a baseline are this project's own.
 
-`./dev compat` runs the suites, prints the message of each failure, and generates this page.
+`./dev compat` prints the message of each failure, and generates this page.
+[A CSV file](compatibility.csv) names the tests that got a different result or no reply.
 """
+_PAGE_HEADINGS = ("Suite", "Tested", "Baseline", "Run", "Passed", "Total")
 
 # Describes common causes, by a part of the error reply.
 _DESCRIPTIONS = {
@@ -49,6 +56,7 @@ class Section:
         note: an introductory paragraph.
         reasons: explanations of expected failures, by glob pattern of test functions.
         baseline: the system on which a test must pass in order to count.
+        parts: the programs or command families that a suite of this project tests.
     """
 
     title: str
@@ -57,6 +65,7 @@ class Section:
     note: str = ""
     reasons: Mapping[str, str] = field(default_factory=dict)
     baseline: str = "-"
+    parts: Sequence[str] = ()
 
     @property
     def total(self) -> int:
@@ -90,34 +99,54 @@ def summary(sections: Iterable[Section]) -> list[tuple[str, str, str, int, int, 
     ]
 
 
-def page(section: Section, previous: str = "") -> str:
-    """Returns the `previous` page with this section and its summary row added or replaced."""
+def update(page: Path, section: Section, run: str, day: date) -> None:
+    """Adds or replaces one suite in the page and in the CSV file beside it.
+
+    Args:
+        run: the result of `describe_run`.
+    """
+    page.write_text(_page(section, page.read_text(), run, day))
+    _update_names(page.with_suffix(".csv"), section)
+
+
+def _page(section: Section, previous: str, run: str, day: date) -> str:
     top, *others = re.split(r"^(?=## )", previous, flags=re.MULTILINE)
-    *headings, row = markdown_table(SUMMARY_HEADINGS, summary([section]))
+    tested = ", ".join(section.parts) or section.version
+    when = f"{__version__}, {day}"
+    cells = section.title, tested, section.baseline, when, section.passed, section.total
+    *headings, row = markdown_table(_PAGE_HEADINGS, [cells], numeric_columns=2)
     known_rows = [line for line in top.splitlines() if line.startswith("|")][len(headings) :]
     # A later section replaces an earlier one with the same title.
     rows = {each.split("|")[1]: each for each in (*known_rows, row)}
     texts = {each.partition("\n")[0]: each for each in others}
     texts[f"## {section.title}"] = "\n".join(_section(section))
-    lines = [_INTRODUCTION, *headings, *rows.values(), "", _METHODOLOGY]
+    latest = textwrap.fill(f"**Latest run.** {run}", 100, break_on_hyphens=False)
+    lines = [_INTRODUCTION, *headings, *rows.values(), "", latest, "", _METHODOLOGY]
     return "\n".join([*lines, *(f"{text.rstrip()}\n" for text in texts.values() if text)])
 
 
 def _section(section: Section) -> list[str]:
-    """Returns the details of a suite, or nothing if its summary row is sufficient."""
-    lines = [section.note, ""] if section.note else []
-    by_reason: dict[str, list[Outcome]] = {}
-    for failure in section.failures:
-        by_reason.setdefault(_reason(section, failure), []).append(failure)
-    if by_reason:
-        counts = Counter({reason: len(failures) for reason, failures in by_reason.items()})
-        lines += [*markdown_table(("Reason", "Failed"), counts.most_common()), ""]
-    # These reasons do not identify a feature, so the tests are listed by name.
-    for reason in (RESULT_MISMATCH, NO_REPLY):
-        if failures := by_reason.get(reason):
-            names = (failure.name.replace("`", "'") for failure in failures)
-            lines += [f'Tests with "{reason}":', "", *(f"- `{name}`" for name in names), ""]
-    return [f"## {section.title}", "", *lines] if lines else []
+    """Returns the reasons for a suite's failures, or nothing if it has no failure."""
+    counts = Counter(_reason(section, failure) for failure in section.failures)
+    if not counts:
+        return []
+    note = [section.note, ""] if section.note else []
+    table = markdown_table(("Reason", "Failed"), counts.most_common(), numeric_columns=1)
+    return [f"## {section.title}", "", *note, *table]
+
+
+def _update_names(file: Path, section: Section) -> None:
+    """Lists the failed tests whose reason does not identify a feature."""
+    with file.open(newline="") as stream:
+        headings, *rows = csv.reader(stream)
+    rows = [row for row in rows if row[0] != section.title]
+    rows += [
+        [section.title, reason, failure.name]
+        for failure in section.failures
+        if (reason := _reason(section, failure)) in (RESULT_MISMATCH, NO_REPLY)
+    ]
+    with file.open("w", newline="") as stream:
+        csv.writer(stream, lineterminator="\n").writerows([headings, *sorted(rows)])
 
 
 def _reason(section: Section, failure: Outcome) -> str:

@@ -11,7 +11,7 @@ from contextlib import closing
 from pathlib import Path
 
 from tests.campaigns.large_data.containers import Containers
-from tests.campaigns.large_data.report import tables
+from tests.campaigns.large_data.report import Step, describe_peaks, step_table
 from tests.campaigns.large_data.steps import Campaign, Options
 from tests.harness import BUILD, ROOT, HarnessError
 from tests.harness.failures import FAILURES
@@ -42,11 +42,12 @@ def _results(options: Options, campaign: Campaign, machine: str, failures: list[
     summary = (
         f"Each node held {options.data_mb:,} MB in {options.memory_mib:,} MiB of memory. The "
         f"cluster sustained {campaign.sustained_rate:,.0f} operations per second. Writes with an "
-        f"unknown outcome: {len(campaign.clients.model.unknown):,}."
+        f"unknown outcome: {len(campaign.clients.model.unknown):,}. "
+        f"{describe_peaks(campaign.steps)}"
     )
     verdict = "\n".join(f"- **Failed:** {each}" for each in failures) or "**All checks passed.**"
     paragraphs = (textwrap.fill(text, 100, break_on_hyphens=False) for text in (machine, summary))
-    return "\n\n".join((*paragraphs, *tables(campaign.steps), verdict))
+    return "\n\n".join((*paragraphs, step_table(campaign.steps, Step.client_figures), verdict))
 
 
 def main() -> int:
@@ -68,7 +69,7 @@ def main() -> int:
     failures = [failure for step in campaign.steps for failure in step.failures()]
     results = _results(options, campaign, machine, failures)
     (options.output / _PAGE.name).write_text(f"{introduction}{_MARKER}\n\n{results}\n")
-    print(f"\n{results}")
+    print(f"\n{step_table(campaign.steps, Step.node_figures)}\n\n{results}")
     return 1 if failures else 0
 
 

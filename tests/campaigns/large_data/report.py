@@ -1,7 +1,7 @@
 """The measurements of each step, the verdict on them, and their tables."""
 
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 
 from kvcluster.text.tables import markdown_table
@@ -77,12 +77,18 @@ class Step:
         return {heading: " / ".join(cells) for heading, cells in columns.items()}
 
 
-def tables(steps: Sequence[Step]) -> list[str]:
-    """Returns the Markdown tables of the clients' and the nodes' figures."""
-    result = []
-    for figures in (Step.client_figures, Step.node_figures):
-        headings = figures(steps[0])
-        rows = [(step.name, *figures(step).values()) for step in steps]
-        lines = markdown_table(("Step", *headings), rows, numeric_columns=len(headings))
-        result.append("\n".join(lines))
-    return result
+def step_table(steps: Sequence[Step], figures: Callable[[Step], dict[str, str]]) -> str:
+    """Returns a Markdown table with the figures of each step."""
+    headings = figures(steps[0])
+    rows = [(step.name, *figures(step).values()) for step in steps]
+    return "\n".join(markdown_table(("Step", *headings), rows, numeric_columns=len(headings)))
+
+
+def describe_peaks(steps: Sequence[Step]) -> str:
+    usages = [usage for step in steps for usage in step.nodes.values()]
+    memory = max((each.anonymous_bytes for each in usages), default=0)
+    file = max((each.file_bytes for each in usages), default=0)
+    return (
+        f"A node's anonymous memory peaked at {memory >> 20} MiB, and its data file at "
+        f"{file / 1e9:.2f} GB."
+    )

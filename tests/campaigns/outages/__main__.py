@@ -6,6 +6,7 @@ import json
 import re
 import time
 from concurrent.futures import ThreadPoolExecutor
+from datetime import UTC, datetime
 from pathlib import Path
 from typing import Annotated, Any
 
@@ -13,7 +14,7 @@ import typer
 
 from kvcluster.cli.help_format import in_range
 from kvcluster.text.tables import markdown_table
-from tests.campaigns.outages import clients, latency, report, trial
+from tests.campaigns.outages import clients, latency, report, summary, trial
 from tests.harness import HarnessError
 from tests.harness.commands import UNSHARE, python
 from tests.harness.jobs.stores import process_in
@@ -88,11 +89,20 @@ def main(
             name: {client: trial.Result(**fields) for client, fields in result.items()}
             for name, result in zip(names, pool.map(run, names), strict=True)
         }
+    _write_results(folder, results, lines)
     text = "\n".join([*report.tables(results), *lines, ""])
-    (folder / "tables.md").write_text(text)
     violations = sorted(report.violations(results))
     typer.echo("\n".join([text, *(f"FAIL: {each}" for each in violations)]))
     raise typer.Exit(1 if violations else 0)
+
+
+def _write_results(folder: Path, results: report.Results, latency_lines: list[str]) -> None:
+    """Writes the published rows, updated with this run, and the page's tables for them."""
+    new_rows = summary.rows_of(results, datetime.now(UTC).date())
+    rows = summary.merge(summary.read_rows(summary.PUBLISHED), new_rows)
+    summary.write_rows(folder / summary.PUBLISHED.name, rows)
+    sections = (f"## {title}\n\n{table}\n" for title, table in summary.tables(rows).items())
+    (folder / "tables.md").write_text("\n".join([*sections, *latency_lines, ""]))
 
 
 if __name__ == "__main__":

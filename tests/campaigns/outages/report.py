@@ -1,4 +1,4 @@
-"""The tables of docs/results/outages.md, and the requirements that its trials must meet."""
+"""The trials of docs/results/outages.md, their results by client, and their requirements."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ _FAULTS = {
     "outage": "No majority",
     "restart": "Rolling restart",
 }
-# The columns of each table, by trial. The name of a trial is SETUP/FAULT.
+# The trials of each table, with their titles. The name of a trial is SETUP/FAULT.
 TABLES = {
     "With the proxy": {f"proxy/{fault}": title for fault, title in _FAULTS.items()},
     "Behind a plain Service": {

@@ -1,11 +1,12 @@
 """Tests how the outage benchmark measures and judges, and that it runs the guide's settings."""
 
 import re
+from datetime import date
 from pathlib import Path
 
 import pytest
 
-from tests.campaigns.outages import clients
+from tests.campaigns.outages import clients, summary
 from tests.campaigns.outages.clients import History, Queue
 from tests.campaigns.outages.report import violations
 from tests.campaigns.outages.trial import Result
@@ -74,6 +75,24 @@ def test_slow_library_is_excused_only_by_the_same_outage_of_redis() -> None:
     slow = {"library": Result(12)}
     results = {"proxy/outage": slow, "proxy/kill": slow, "redis/outage": slow}
     assert list(violations(results)) == ["proxy/kill: library: 12.0"]
+
+
+def test_page_agrees_with_its_csv_file() -> None:
+    page = summary.PUBLISHED.with_suffix(".md").read_text()
+    for title, table in summary.tables(summary.read_rows(summary.PUBLISHED)).items():
+        assert table in page.partition(f"\n## {title}\n")[2].partition("\n## ")[0]
+
+
+def test_partial_run_replaces_only_its_own_rows(tmp_path: Path) -> None:
+    published = summary.read_rows(summary.PUBLISHED)
+    results = {"proxy/kill": {"Celery": Result(61, lost=1000)}}
+    file = tmp_path / "rows.csv"
+    summary.write_rows(file, summary.merge(published, summary.rows_of(results, date(2030, 1, 2))))
+    rows = summary.read_rows(file)
+    [changed] = [new for old, new in zip(published, rows, strict=True) if new != old]
+    assert (changed["client"], changed["outcome"], changed["seconds"]) == ("Celery", "out", "")
+    table = summary.tables(rows)["With the proxy"]
+    assert re.search(r"\| Killed process \| 20 \| \S+ \| 1,000 \|", table)
 
 
 def test_programs_use_the_timeouts_of_the_guide() -> None:
