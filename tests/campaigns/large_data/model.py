@@ -16,7 +16,7 @@ from tests.harness.resp import Command
 VALUE_BYTES = 1000
 SHORT_TTL_SECONDS = 10
 _LONG_TTL_SECONDS = 30 * 86_400
-# A stall or a failover can move a deadline (docs/reference/expiry.md).
+# A stall or a failover can move a deadline (docs/reference/guarantees.md#expiry).
 _CLOCK_SECONDS = 5
 _ELEMENTS = 8  # per hash or sorted set
 # Each type has even and odd keys, so that deleting every second key affects all types alike.

@@ -2,7 +2,6 @@
 
 import re
 import subprocess
-import sys
 from pathlib import Path
 from types import ModuleType
 
@@ -10,7 +9,6 @@ import pytest
 from redis import ResponseError
 
 from kvcluster.native.binaries import find_binary
-from kvcluster.process.ports import ReservedPort
 from tests.py.support.clusters import PatientCluster
 from tests.py.support.docs_sandbox import Sandbox, code_blocks
 from tests.py.support.repository import ROOT, import_ci_script
@@ -76,25 +74,8 @@ def test_example_configuration_is_valid(tmp_path: Path) -> None:
 
 @pytest.mark.usefixtures("data_in_memory")
 def test_shell_session(tmp_path: Path) -> None:
-    [(_, session)] = code_blocks(PAGES / "shell.md")
+    [(_, session)] = code_blocks(PAGES / "programs.md")
     prompt = re.compile(r"kvcluster> (.*\n)")
     commands = "".join(prompt.findall(session))
     output = Sandbox(tmp_path).run(f"kvcluster repl --cluster 3 <<'END'\n{commands}END")
     assert re.sub(r"\d+", "N", prompt.sub("", session)) in re.sub(r"\d+", "N", output)
-
-
-def test_three_manually_started_nodes(tmp_path: Path) -> None:
-    (_, start), (_, use) = code_blocks(PAGES / "programs.md")
-    start = re.sub("^cmake .*$", "", start, flags=re.MULTILINE)  # The programs are already built.
-    write = "from kvcluster import Client; Client(['127.0.0.1:9001'], timeout=60).put('a', 'b')"
-    wait_for_leader = f'"{sys.executable}" -c "{write}"'
-    script = f"trap 'kill $(jobs -p) && wait' EXIT\n{start}\n{wait_for_leader}\n{use}"
-    ports = sorted((ReservedPort() for _ in range(3)), key=lambda port: port.number)
-    script = re.sub(r"\b900([123])\b", lambda match: str(ports[int(match[1]) - 1].number), script)
-    try:
-        output = Sandbox(tmp_path).run(script)
-    finally:
-        for port in ports:
-            port.release()
-    assert "testvalue" in output
-    assert "PASS" in output

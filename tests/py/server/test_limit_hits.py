@@ -304,8 +304,8 @@ def test_limit_is_logged_and_counted(follower: Target, case: Case) -> None:
 def test_every_limit_is_provoked_and_documented(follower: Target, repository: Path) -> None:
     limits = set(follower.metrics())
     assert {case.limit for case in CASES} == limits
-    section = (repository / "docs/runbooks/monitoring.md").read_text().split("## Limits")[1]
-    assert limits <= set(re.findall(r"`(\w+)`", section))
+    page = (repository / "docs/reference/limits.md").read_text()
+    assert limits <= set(re.findall(r"`(\w+)`", page))
 
 
 def test_repeated_hits_are_counted_but_logged_once(follower: Target) -> None:
