@@ -1,4 +1,4 @@
-"""The C++ project of docs/reference/cpp.md, which adds this source tree as a subdirectory."""
+"""The C++ project of docs/internals/architecture.md, which adds this tree as a subdirectory."""
 
 from pathlib import Path
 
@@ -15,7 +15,7 @@ pytestmark = pytest.mark.full
 def test_example_builds_and_writes(
     repository: Path, tmp_path: Path, shared_cluster: LocalCluster, kv: Client
 ) -> None:
-    blocks = dict(code_blocks(repository / "docs/reference/cpp.md"))
+    blocks = dict(code_blocks(repository / "docs/internals/architecture.md"))
     # The project's own names must not collide with ours.
     (tmp_path / "CMakeLists.txt").write_text(blocks["cmake"] + "add_custom_target(tests)\n")
     (tmp_path / "app.cpp").write_text(blocks["cpp"].replace("9001", str(shared_cluster.port(1))))
