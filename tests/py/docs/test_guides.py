@@ -9,7 +9,6 @@ from pathlib import Path
 import pytest
 
 from kvcluster import Client, LocalCluster
-from kvcluster.cli.background import BackgroundCluster
 from kvcluster.process.ports import ReservedPort
 from kvcluster.testing import CommandTarget, Task
 from kvcluster.testing.cluster_faults import ClusterFaults
@@ -65,32 +64,20 @@ def test_module_command_prints_documented_error(sandbox: Sandbox, cluster: Local
 
 
 @pytest.mark.full
-def test_job_queue_walkthrough_finishes_all_jobs(sandbox: Sandbox) -> None:
-    script = "".join(blocks("job-queues.md", "bash"))
-    # Uses the installed RQ, free ports and shorter jobs. Kills the leader once the worker is busy.
-    for pattern, replacement in {
-        r"pip install .*": f'PATH="$PATH:{Path(sys.executable).parent}"',
-        r"(?m)^python ": f'"{sys.executable}" ',
-        r"--port 9201": "--port 0",
-        r"redis://.*": r"redis://$(kvcluster status | grep -oP '127.0.0.1:[0-9]+' | paste -sd,)",
-        r"(?<=sleep\()\d": "0.05",
-        r"worker=\$!": "worker=$!; trap 'kill -9 $(jobs -p) || true' EXIT\n"
-        "until grep -qs 'Job OK' worker.log; do kill -0 $worker; sleep 0.05; done",
-    }.items():
-        script, count = re.subn(pattern, replacement, script)
-        assert count, pattern
-    try:
-        output = sandbox.run(script)
-    finally:
-        BackgroundCluster(sandbox.folder / "jobs-demo/data/cluster").down()
-    for expected in blocks("job-queues.md", "text"):
-        assert expected in output
-    assert re.search(r"stopped nodes \d and \d", output), output
-    assert not (sandbox.folder / "jobs-demo").exists()
+def test_job_queue_demo_finishes_all_jobs(sandbox: Sandbox) -> None:
+    [script] = re.findall(r"`python (demo/\S+)`", (GUIDES / "job-queues.md").read_text())
+    output = sandbox.run(f'"{sys.executable}" "{ROOT / script}"')
+    assert re.fullmatch(
+        r"60 jobs enqueued\n"
+        r"node (\d) killed after [1-5]\d jobs\n"
+        r"node (?!\1)\d is the new leader\n"
+        r"all 60 jobs done\n",
+        output,
+    ), output
 
 
 def test_a_database_moves_to_another_cluster(sandbox: Sandbox) -> None:
-    script = "\n".join(re.findall(r"(?m)^ +kvcluster .*", (GUIDES / "scaling.md").read_text()))
+    script = Guide("docs/choosing.md").block("Move a function", 2)
     with PatientCluster(nodes=1) as shared, PatientCluster(nodes=1) as jobs:
         for name, cluster in {"shared": shared, "jobs": jobs}.items():
             script = script.replace(f"{name}:9001", f"127.0.0.1:{cluster.port(1)}")
