@@ -1,4 +1,4 @@
-"""Tests Voter, the single Raft server that demonstrates RequestVote in docs/course/gates.md."""
+"""Tests Voter, the Raft server that demonstrates RequestVote in docs/course/requirements.md."""
 
 import pytest
 

@@ -13,8 +13,8 @@ ROW = re.compile(r"^\| `([^`]+)`", re.MULTILINE)
 
 
 def documented_log_lines() -> list[str]:
-    """Returns the log lines in questions.md as patterns that match any numbers."""
-    table = (DOCS / "course/questions.md").read_text().split("## What to look for in the logs")[1]
+    """Returns the log lines in chat.md as patterns that match any numbers."""
+    table = (DOCS / "course/chat.md").read_text().split("## What to look for in the logs")[1]
     return [re.sub(r"\d+", r"\\d+", re.escape(line)) for line in ROW.findall(table)]
 
 
@@ -44,5 +44,5 @@ def test_documented_log_lines_appear_during_failover() -> None:
 
 
 def test_the_vote_example_prints_the_documented_output(tmp_path: Path) -> None:
-    blocks = dict(code_blocks(DOCS / "course/gates.md"))
+    blocks = dict(code_blocks(DOCS / "course/requirements.md"))
     assert Sandbox(tmp_path).python(blocks["python"]) == blocks["text"]

@@ -38,7 +38,7 @@ def test_rendered_page_is_up_to_date(repository: Path, name: str) -> None:
         for cell in cells(repository, name)
         if (source := "".join(cell["source"])) and source not in page
     ]
-    assert stale == [], "regenerate the page (see docs/notebooks/README.md)"
+    assert stale == [], "regenerate the page (see CONTRIBUTING.md)"
 
 
 @pytest.mark.parametrize("name", NAMES)

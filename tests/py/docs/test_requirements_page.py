@@ -15,8 +15,8 @@ from tests.py.support.repository import ROOT
 
 COURSE = ROOT / "docs/course"
 PAGE = (COURSE / "requirements.md").read_text()
-FAILOVER, WEEK11, WEEK12, CLUSTER, ALL_DEMOS, CHAT = (
-    body for _, body in code_blocks(COURSE / "requirements.md")
+FAILOVER, WEEK11, WEEK12, UPDATE_REPORT, CLUSTER, ALL_DEMOS, CHAT = (
+    body for language, body in code_blocks(COURSE / "requirements.md") if language == "bash"
 )
 ACTIVATE = "source .venv/bin/activate\n"
 
@@ -83,7 +83,7 @@ def test_committed_report_has_the_form_that_the_gate_writes(checkout: Sandbox) -
         text = re.sub(r".* UTC\. .*|All nodes ended at .*", "", text)
         return [re.sub(r"^(\|( \d* \|)?[^|]*\|).*", r"\1", line) for line in text.splitlines()]
 
-    checkout.run(ACTIVATE + dict(code_blocks(COURSE / "gates.md"))["bash"])
+    checkout.run(ACTIVATE + UPDATE_REPORT)
     assert form(COURSE / "report.md") == form(checkout.folder / "docs/course/report.md")
 
 
@@ -98,4 +98,4 @@ def test_next_steps_of_the_committed_report_are_still_open() -> None:
     steps = known_problems((COURSE / "report.md").read_text())
     assert steps
     problems = known_problems((ROOT / "docs/roadmap.md").read_text())
-    assert set(steps) <= set(problems), "update the report (see docs/course/gates.md)"
+    assert set(steps) <= set(problems), "update the report (see docs/course/requirements.md)"

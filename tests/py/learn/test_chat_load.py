@@ -124,7 +124,7 @@ def test_example_configuration_elects_node_3(repository: Path, tmp_path: Path) -
             status = wait_until(status_under_node_3, "node 3 to lead", logs=logs)
     assert status.fields["heartbeat_ms"] == 800
     assert status.fields["election_timeout_min_ms"] == 2400
-    questions = (repository / "docs/course/questions.md").read_text()
-    [to_start_over] = re.findall(r"`rm -r (\S+)`", questions)
+    page = (repository / "docs/course/chat.md").read_text()
+    [to_start_over] = re.findall(r"`rm -r (\S+)`", page)
     assert (tmp_path / to_start_over / "node-3").is_dir()
     assert f"/{to_start_over}/" in (repository / ".gitignore").read_text().split()
