@@ -9,10 +9,10 @@ from pathlib import Path
 from tests.campaigns.deployment.artifacts import IMAGE, argument_parser, find_artifact
 from tests.campaigns.deployment.docker import private_docker
 from tests.campaigns.deployment.old_artifacts import NEW_LEVEL, OLD_IMAGE, OLD_LEVEL, old_image
+from tests.campaigns.deployment.runbooks import COMPOSE_WITH_TLS
 from tests.campaigns.deployment.terminal import Terminal, install_compose
 from tests.campaigns.upgrade.old_release import LAST_RELEASE
 from tests.harness import ROOT
-from tests.harness.guide import Guide
 
 NODES = (1, 2, 3)
 
@@ -60,7 +60,6 @@ def check_cluster(shell: Terminal, scratch: str) -> None:
 
 def check_upgrade(shell: Terminal) -> None:
     """Starts with the image and the Compose file of the last release, and changes only the tag."""
-    guide = Guide("docs/runbooks/containers.md")
     first = "docker exec kvcluster-node-1"
 
     def write_and_check(count: int) -> None:
@@ -73,11 +72,12 @@ def check_upgrade(shell: Terminal) -> None:
     shell(f"docker compose up --detach && {first} kvcluster status --wait 2m")
     assert shell(f"{first} kvcluster upgrade status") == OLD_LEVEL
     write_and_check(1)
-    shell(guide.block("Back up and restore", 1))
+    shell(COMPOSE_WITH_TLS.back_up().splitlines()[0])
     shell(f"sed -i 's|{OLD_IMAGE}|{IMAGE}|' compose.yaml")
-    print(shell(guide.block("Upgrade", 2)))
+    for node in NODES:
+        print(shell(COMPOSE_WITH_TLS.restart(f"node-{node}")))
     write_and_check(2)
-    print(shell(guide.block("Upgrade", 3)))
+    print(shell(COMPOSE_WITH_TLS.finish_upgrade("node-1")))
     write_and_check(3)
     assert shell(f"{first} kvcluster upgrade status") == NEW_LEVEL
     shell("docker compose down --volumes")

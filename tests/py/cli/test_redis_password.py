@@ -82,7 +82,7 @@ def test_password_that_changes_with_a_restore_is_retired(machine: Machine, comma
 
 
 def test_rotation_of_three_nodes_keeps_logins_working(machine: Machine) -> None:
-    """Follows docs/runbooks/containers.md, after an earlier rotation has stored `old`."""
+    """Follows docs/runbooks/rotating-secrets.md, after an earlier rotation has stored `old`."""
     nodes = {node: start_member(machine, node, "old") for node in NODES}
     await_service(machine, "old")
     assert machine.cli("-p 7001 -a old acl setuser default >old >new") == "OK"

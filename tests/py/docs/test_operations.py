@@ -6,6 +6,7 @@ from pathlib import Path
 import pytest
 
 from kvcluster.process.ports import ReservedPort
+from tests.campaigns.deployment import runbooks
 from tests.py.support.clusters import StartCluster
 from tests.py.support.docs_sandbox import Sandbox, code_blocks
 from tests.py.support.repository import ROOT
@@ -46,6 +47,30 @@ def test_leader_restart_is_transparent_to_clients(tmp_path: Path) -> None:
     output = Sandbox(tmp_path).run_with_cluster(RESTART_LEADER)
     assert "OK" in output.splitlines()
     assert "stopped nodes 1, 2 and 3" in output
+
+
+@pytest.mark.parametrize(
+    ("deployment", "file", "service"),
+    [
+        (runbooks.IN_PLACE_OF_REDIS, "redis/three-nodes.yaml", "redis"),
+        (runbooks.THREE_HOSTS, "redis/three-hosts.yaml", "node"),
+        (runbooks.COMPOSE_WITH_TLS, "compose.yaml", "node-1"),
+    ],
+)
+def test_prefixes_complete_the_shared_procedures(
+    deployment: runbooks.Deployment, file: str, service: str
+) -> None:
+    """The campaigns that run these commands take hours."""
+    assert f"\n  {service}:\n" in (ROOT / "deploy/docker" / file).read_text()
+    for commands in (deployment.stop(), deployment.start(), deployment.remove_other_data()):
+        assert re.fullmatch(r"docker [^A-Z]+", commands)
+    for commands in (
+        *deployment.back_up().splitlines(),
+        deployment.restore(),
+        deployment.restart(service),
+        deployment.finish_upgrade(service),
+    ):
+        assert re.fullmatch(rf"docker .*\b{service} kvcluster [^A-Z]+", commands)
 
 
 def test_pages_and_sections_that_programs_cite_exist() -> None:

@@ -1,7 +1,6 @@
 """Runs the procedures in docs/runbooks/rotating-secrets.md under load."""
 
 import os
-import re
 import signal
 import subprocess
 import threading
@@ -13,13 +12,14 @@ import pytest
 import redis
 
 from kvcluster import LocalCluster
+from tests.harness.guide import Guide
 from tests.harness.processes import in_background
 from tests.py.support.clusters import StartCluster
-from tests.py.support.repository import ROOT
 from tests.py.support.timing import wait_for_log
 
-PAGE = ROOT / "docs" / "runbooks" / "rotating-secrets.md"
-ADD_PASSWORD, REMOVE_PASSWORD, *PEER_STEPS = re.findall(r"```bash\n(.*)\n", PAGE.read_text())
+PAGE = Guide("docs/runbooks/rotating-secrets.md")
+ADD_PASSWORD, REMOVE_PASSWORD = (PAGE.block("Rotate the password", step) for step in (1, 4))
+PEER_STEPS = [PAGE.block("Rotate the peer secret", step) for step in (1, 2, 3)]
 PEER_SECRET = "s" * 32
 
 

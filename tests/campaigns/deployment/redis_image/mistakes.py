@@ -7,7 +7,9 @@ from tests.campaigns.deployment.redis_image.procedures import (
     COPY_DUMP,
     FIRST_NODE,
     GO_BACK,
-    RESTORE,
+    REMOVE_OTHERS,
+    START_RESTORED,
+    STOP_AND_RESTORE,
     SWAP,
     revert,
     start_node,
@@ -107,7 +109,7 @@ def restore_onto_used_volume(app: Project) -> None:
     shell = app.shell
     app.start_redis()
     swap(app)
-    app.follow(BACK_UP, 0)
+    shell(BACK_UP)
     app.write()
 
     # A restore fails and keeps the data while the node runs, without --replace, and from an
@@ -117,19 +119,20 @@ def restore_onto_used_volume(app: Project) -> None:
     shell("docker compose stop")
     assert "not empty" in shell(f"{failing} --data-dir kvcluster")
     shell("truncate --size=-100 saved.kvbackup")
-    assert not shell.succeeds(app.guide.block(RESTORE, 1))
-    app.follow(RESTORE, 3)
+    assert not shell.succeeds(STOP_AND_RESTORE)
+    shell(START_RESTORED)
     app.compare(servers=1)
 
     # The restored node must neither join the old ones nor serve next to them.
-    app.follow(BACK_UP, 0)
+    shell(BACK_UP)
     start_three(app)
     app.write_to_discard()
-    app.follow(RESTORE, 1)
+    shell(STOP_AND_RESTORE)
     shell("docker compose up --detach")
     _expect_refusal(app, "data of another cluster")
     assert not shell.succeeds(f"docker exec {FIRST_NODE} healthcheck.sh")
-    app.follow(RESTORE, 2, 3)
+    shell(REMOVE_OTHERS)
+    shell(START_RESTORED)
     app.compare(servers=3)
 
 

@@ -16,14 +16,20 @@ from tests.campaigns.deployment.redis_image.project import (
     Project,
 )
 from tests.campaigns.deployment.redis_image.starts import REDIS_IMAGE
+from tests.campaigns.deployment.runbooks import IN_PLACE_OF_REDIS
 from tests.harness.guide import Guide
 
 SWAP = "Change the image"
 GO_BACK = "Go back from three nodes"
 RUN_THREE = "Run three nodes"
-BACK_UP = RESTORE = "Back up and restore"
 FIRST_NODE = "app-redis-1"
 COPY_DUMP = f"{CLI} save && docker compose cp redis:/data/dump.rdb saved.rdb"
+BACK_UP = IN_PLACE_OF_REDIS.back_up()
+STOP_AND_RESTORE = f"{IN_PLACE_OF_REDIS.stop()} && {IN_PLACE_OF_REDIS.restore()}"
+REMOVE_OTHERS = IN_PLACE_OF_REDIS.remove_other_data()
+START_RESTORED = (
+    f"{IN_PLACE_OF_REDIS.start()} && docker compose exec redis kvcluster status --wait 5m"
+)
 
 
 def swap(app: Project, appendonly: str = "yes") -> None:
@@ -45,10 +51,10 @@ def start_three(app: Project) -> None:
 
 
 def restore(app: Project, file: str = "saved.kvbackup", servers: int = 1) -> None:
-    app.shell(app.guide.block(RESTORE, 1).replace("saved.kvbackup", file))
+    app.shell(STOP_AND_RESTORE.replace("saved.kvbackup", file))
     if servers > 1:
-        app.follow(RESTORE, 2)
-    app.follow(RESTORE, 3)
+        app.shell(REMOVE_OTHERS)
+    app.shell(START_RESTORED)
     app.compare(servers)
 
 
@@ -127,7 +133,7 @@ def one_node_restored(app: Project) -> None:
     app.start_redis(appendonly="no")
     swap(app, appendonly="no")
     assert app.shell("docker compose exec redis ls imported") == "dump.rdb"
-    for file, save in (("saved.rdb", COPY_DUMP), ("saved.kvbackup", app.guide.block(BACK_UP, 0))):
+    for file, save in (("saved.rdb", COPY_DUMP), ("saved.kvbackup", BACK_UP)):
         app.write()
         app.shell(save)
         app.write_to_discard()
@@ -169,7 +175,7 @@ def three_nodes_from_redis(app: Project) -> None:
     start_three(app)
     app.compare(servers=3)
     assert _last_backup_time(app) == 0
-    app.follow(BACK_UP, 0)
+    app.shell(BACK_UP)
     assert _last_backup_time(app) > 0
     app.write_to_discard()
     restore(app, servers=3)
@@ -194,15 +200,16 @@ def scheduled_backups(app: Project) -> None:
     shell("docker compose down --volumes")
     assert shell("stat -c %u backups/*.kvbackup | uniq") == "1234"
     shell("cp $(ls backups/*.kvbackup | tail -1) saved.kvbackup")
-    app.follow(RESTORE, 1, 3)
+    shell(STOP_AND_RESTORE)
+    shell(START_RESTORED)
     for service in SERVICES:
         assert shell(f"docker compose exec {service} redis-cli get key") == "value"
 
 
 def rotated_password(app: Project) -> None:
     """Rotates twice, because only the second rotation retires a password of ACL SETUSER."""
-    shell, runbook = app.shell, Guide("docs/runbooks/containers.md")
-    add, store, recreate = (runbook.block("Rotate the password", step) for step in (1, 2, 3))
+    shell, runbook = app.shell, Guide("docs/runbooks/rotating-secrets.md")
+    add, store, recreate = (runbook.block("With Compose", step) for step in (1, 2, 3))
     passwords = [PASSWORD]
 
     def expect_accepted(expected: list[str]) -> None:

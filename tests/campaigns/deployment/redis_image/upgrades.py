@@ -18,10 +18,9 @@ from tests.campaigns.deployment.redis_image.project import (
     THREE_NODES,
     Project,
 )
+from tests.campaigns.deployment.runbooks import IN_PLACE_OF_REDIS
 from tests.campaigns.upgrade.old_release import LAST_RELEASE
 from tests.harness import ROOT
-
-UPGRADE = "Upgrade"
 
 
 def start_old(app: Project, file: str) -> None:
@@ -39,11 +38,12 @@ def swap_to_old(app: Project) -> None:
 
 
 def upgrade(app: Project, *services: str) -> None:
-    app.follow(BACK_UP, 0)
+    app.shell(BACK_UP)
     app.shell(f"sed -i 's|{OLD_IMAGE}|{IMAGE}|' compose.yaml")
     for service in services:
-        print(app.shell(app.guide.block(UPGRADE, 2).replace("redis", service)))
-    print(app.follow(UPGRADE, 3, 3))  # The last step can be repeated.
+        print(app.shell(IN_PLACE_OF_REDIS.restart(service)))
+    for _ in range(2):  # The last step can be repeated.
+        print(app.shell(IN_PLACE_OF_REDIS.finish_upgrade("redis")))
     assert app.shell("docker compose exec redis kvcluster upgrade status") == NEW_LEVEL
 
 

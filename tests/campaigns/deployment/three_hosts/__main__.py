@@ -12,14 +12,16 @@ from pathlib import Path
 
 from tests.campaigns.deployment.artifacts import IMAGE, argument_parser, find_artifact
 from tests.campaigns.deployment.redis_image.project import CLI, EXAMPLE, PASSWORD, WRITES
+from tests.campaigns.deployment.runbooks import BACKUP, THREE_HOSTS
 from tests.campaigns.deployment.terminal import Terminal
 from tests.campaigns.deployment.three_hosts.application import Application
 from tests.campaigns.deployment.three_hosts.network import Network, address, name, new_network
 from tests.harness.guide import Guide
 
 GROW, LEAVE = "Grow to three hosts", "If the first host is not one of the three"
-BACKUPS, RESTORE, RESTART = "Schedule backups", "Restore a backup", "Restart a node"
-TLS = "Add TLS to three hosts"
+TLS = "Add TLS"
+SCHEDULE_BACKUPS = Guide(BACKUP).block("Schedule backups", 0)
+RESTART = THREE_HOSTS.restart("node")
 OUTAGE_SECONDS_MAX = 10
 ADMIN = "docker compose exec node kvcluster"
 
@@ -39,7 +41,10 @@ class Site:
         return self.directory(self.network.host_of[node], "kvcluster")
 
     def follow(self, shell: Terminal, section: str, step: int = 0, variant: int = 0) -> str:
-        output = shell(f"HOME=$(dirname $PWD)\n{self.guide.block(section, step, variant)}")
+        return self.run(shell, self.guide.block(section, step, variant))
+
+    def run(self, shell: Terminal, commands: str) -> str:
+        output = shell(f"HOME=$(dirname $PWD)\n{commands}")
         print(output)
         return output
 
@@ -111,7 +116,7 @@ def grow(site: Site) -> None:
 
 def restart_nodes(site: Site) -> None:
     for node in site.members:
-        site.follow(site.node(node), RESTART)
+        site.run(site.node(node), RESTART)
         site.application.wait_for_writes()
     assert site.application.check_writes() == 0
 
@@ -160,16 +165,16 @@ def leader_dies_and_is_replaced(site: Site) -> None:
 def back_up_and_restore(site: Site) -> None:
     first, *others = (site.node(node) for node in reversed(site.members))
     start = time.monotonic()
-    site.follow(first, BACKUPS)
+    site.run(first, SCHEDULE_BACKUPS)
     first.wait_for("cp backups/*.kvbackup saved.kvbackup")
     site.application.redis_cli("set discarded yes")
     for shell in (first, *others):
-        site.follow(shell, RESTORE, 1)
-    site.follow(first, RESTORE, 2)
+        site.run(shell, THREE_HOSTS.stop())
+    site.run(first, THREE_HOSTS.restore())
     for shell in others:
-        site.follow(shell, RESTORE, 3)
+        site.run(shell, THREE_HOSTS.remove_other_data())
     for shell in (first, *others):
-        site.follow(shell, RESTORE, 4)
+        site.run(shell, THREE_HOSTS.start())
     site.wait_until_healthy(1)
     assert site.application.redis_cli("exists discarded") == "0"
     site.application.check_writes(before=start)
@@ -181,14 +186,14 @@ def remove_first_node(site: Site) -> None:
     site.members.remove(1)
     for node in site.members:
         site.save_files(node)
-        site.follow(site.node(node), RESTART)
+        site.run(site.node(node), RESTART)
     site.wait_until_healthy(2)
     site.application.check_writes()
     site.application.finish_jobs()
 
 
 def add_tls(site: Site) -> None:
-    page, shell = Guide("docs/runbooks/secured-setup.md"), site.application.shell
+    page, shell = site.guide, site.application.shell
     names = " ".join(map(name, site.members))
     shell(re.sub(r"kv1.*\.com", names, page.block(TLS, 1)))
     optional, required = page.block(TLS, 3), page.block(TLS, 5)
@@ -200,7 +205,7 @@ def add_tls(site: Site) -> None:
     for text in (optional, required):
         for node in site.members:
             (site.node(node).directory / "compose.override.yaml").write_text(text)
-            site.follow(site.node(node), RESTART)
+            site.run(site.node(node), RESTART)
         if text == optional:
             shell(f"cp -r kvcluster-config/proxy .\n{page.block(TLS, 4).replace('sudo ', '')}")
             settings = re.sub(r"kv1.*\.com", names.replace(" ", ","), page.block(TLS, 4, 1))
@@ -209,7 +214,7 @@ def add_tls(site: Site) -> None:
         shell.wait_for(f"{cli} --tls --cacert /ca.pem hget hash 7 | grep -x 7")
         assert shell.succeeds(f"{cli} hget hash 7 | grep -x 7") == (text == optional)
     assert "cannot end TLS" not in shell("docker compose logs redis")
-    site.follow(site.node(2), BACKUPS)
+    site.run(site.node(2), SCHEDULE_BACKUPS)
     site.node(2).wait_for("ls backups/*.kvbackup")
 
 

@@ -1,0 +1,59 @@
+"""Reads the procedures that several deployments share, with the prefixes of one deployment."""
+
+import re
+from dataclasses import dataclass
+
+from tests.harness import ROOT
+from tests.harness.guide import Guide
+
+BACKUP, UPGRADES = "docs/runbooks/backup.md", "docs/runbooks/upgrades.md"
+_TABLE = re.compile(r"^\| Deployment \|.*\n(?:\|.*\n)+", re.MULTILINE)
+_PLACEHOLDER = re.compile(r"\b(EXEC|RESTART|RUN|START|STOP)\b")
+
+
+@dataclass(frozen=True)
+class Deployment:
+    """A row of the tables of prefixes. Each method returns the commands of one step."""
+
+    name: str
+    # The position of this deployment's block in the step that removes the other nodes' data.
+    removal: int
+
+    def back_up(self) -> str:
+        return self._block(BACKUP, "In a container", 0)
+
+    def stop(self) -> str:
+        return self._block(BACKUP, "Start the new cluster", 1)
+
+    def restore(self) -> str:
+        return self._block(BACKUP, "Start the new cluster", 2)
+
+    def remove_other_data(self) -> str:
+        return self._block(BACKUP, "Start the new cluster", 3, self.removal)
+
+    def start(self) -> str:
+        return self._block(BACKUP, "Start the new cluster", 5)
+
+    def restart(self, node: str) -> str:
+        """Includes the next step, which waits for the node."""
+        steps = (self._block(UPGRADES, "Rolling restarts", step) for step in (2, 3))
+        return " && ".join(steps).replace("NODE", node)
+
+    def finish_upgrade(self, node: str) -> str:
+        return self._block(UPGRADES, "Upgrades", 4).replace("NODE", node)
+
+    def _block(self, page: str, section: str, step: int, variant: int = 0) -> str:
+        prefixes: dict[str, str] = {}
+        for table in _TABLE.findall((ROOT / page).read_text()):
+            header, _, *rows = (
+                [cell.strip(" `") for cell in line.split("|")[1:-1]] for line in table.splitlines()
+            )
+            [row] = (row for row in rows if self.name in row[0])
+            prefixes |= zip(header, row, strict=True)
+        block = Guide(page).block(section, step, variant)
+        return _PLACEHOLDER.sub(lambda word: prefixes[word[0]], block)
+
+
+IN_PLACE_OF_REDIS = Deployment("In place of Redis", removal=0)
+THREE_HOSTS = Deployment("Three hosts", removal=1)
+COMPOSE_WITH_TLS = Deployment("Compose with TLS", removal=2)
