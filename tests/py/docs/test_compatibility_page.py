@@ -37,7 +37,9 @@ def test_second_run_replaces_the_reasons_and_the_names(page: Path) -> None:
     published_names = page.with_suffix(".csv").read_text()
     clean = run()
     assert clean[1] == published_names
-    text, names = run(Outcome("a::x, y", "failed"), Outcome("a::z", "failed", "unknown command 'z'"))
+    text, names = run(
+        Outcome("a::x, y", "failed"), Outcome("a::z", "failed", "unknown command 'z'")
+    )
     assert "| `Z` is missing | 1 |" in text.partition("## New")[2]
     added = set(names.splitlines()) - set(published_names.splitlines())
     assert added == {'New,result differs from Redis,"a::x, y"'}
