@@ -1,8 +1,8 @@
 # Profile-guided optimization of the server. It reduces the CPU cost of a write by about 10%.
 #
-# Before any layer is compiled, the `profile` target builds an instrumented kvstore in a separate
-# build directory and runs train.sh on it. It then copies each .gcda file next to the corresponding
-# object file of this build, where GCC expects it.
+# Before any layer is compiled, the `profile` target builds an instrumented server and proxy in a
+# separate build directory and runs train.sh on them. It then copies each .gcda file next to the
+# corresponding object file of this build, where GCC expects it.
 #
 # In script mode (cmake -P), this file runs the training and copies the profiles.
 if(CMAKE_SCRIPT_MODE_FILE)
@@ -10,7 +10,8 @@ if(CMAKE_SCRIPT_MODE_FILE)
   set(stamp "${TRAINING_DIR}/trained")
   if(NOT EXISTS "${BINARY_DIR}/profiled.hpp")
     file(TOUCH "${BINARY_DIR}/profiled.hpp")
-  elseif(EXISTS "${stamp}" AND NOT "${TRAINING_DIR}/kvstore" IS_NEWER_THAN "${stamp}")
+  elseif(EXISTS "${stamp}" AND NOT "${TRAINING_DIR}/kvstore" IS_NEWER_THAN "${stamp}"
+         AND NOT "${TRAINING_DIR}/kv_proxy" IS_NEWER_THAN "${stamp}")
     return()
   endif()
   file(GLOB_RECURSE old "${TRAINING_DIR}/cpp/*.gcda" "${BINARY_DIR}/cpp/*.gcda")
@@ -67,7 +68,7 @@ elseif(KVCLUSTER_PROFILE_GUIDED)
     COMMAND "${CMAKE_COMMAND}" -S "${PROJECT_SOURCE_DIR}" -B "${kv_training_dir}"
             --log-level=WARNING -G "${CMAKE_GENERATOR}" -C "${kv_training_dir}/settings.cmake"
             -DKVCLUSTER_COUNT_BRANCHES=ON
-    COMMAND "${CMAKE_COMMAND}" --build "${kv_training_dir}" --target kvstore
+    COMMAND "${CMAKE_COMMAND}" --build "${kv_training_dir}" --target kvstore kv_proxy
     COMMAND "${CMAKE_COMMAND}" "-DTRAINING_DIR=${kv_training_dir}"
             "-DBINARY_DIR=${CMAKE_BINARY_DIR}" -P "${CMAKE_CURRENT_LIST_FILE}"
     BYPRODUCTS "${CMAKE_BINARY_DIR}/profiled.hpp"

@@ -7,3 +7,4 @@ kv_layer(kvproxy
 kv_binary(kv_proxy
   SOURCES kv_proxy_main.cpp
   DEPENDS kvproxy CLI11::CLI11)
+set_target_properties(kv_proxy PROPERTIES KVCLUSTER_WHOLE_PROGRAM ${KVCLUSTER_WHOLE_PROGRAM})

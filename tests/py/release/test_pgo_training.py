@@ -39,6 +39,7 @@ def test_node_crash_fails_training(
     monkeypatch.setenv("PATH", str(tmp_path), prepend=os.pathsep)
     programs = {
         "kvstore": f'echo $$ >pid; exec "{find_binary("kvstore")}" "$@"',
+        "kv_proxy": f'exec "{find_binary("kv_proxy")}" "$@"',
         # Truncates itself to run only once.
         "redis-benchmark": 'kill -KILL "$(cat pid)"; : >"$0"',
     }
