@@ -85,7 +85,7 @@ def run_benchmarks(
             options.log(failures[-1])
             continue
         options.log(f"{title} ({time.monotonic() - start:.0f} s)")
-        for table in section.tables:
+        for table in (*section.tables, *section.files.values()):
             table.show(console)
         if output is not None:
             update_page(output, titles, title, section, provenance)
@@ -108,7 +108,6 @@ def main() -> int:
     partial = arguments.quick or arguments.filter or arguments.loopback
     output = None if arguments.no_report else arguments.output or (None if partial else _RESULTS)
     provenance = describe_run(shlex.join(["./dev", "bench", *sys.argv[1:]]), directory)
-    provenance += " The nodes of a cluster have a peer secret, and thus use TLS between them."
     options = Options(
         scratch=Path(tempfile.mkdtemp(prefix="bench-", dir=directory)),
         log=console.print,

@@ -2,25 +2,27 @@
 
 from __future__ import annotations
 
+import csv
 import re
 import textwrap
-from collections.abc import Callable, Sequence
-from dataclasses import dataclass
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, field
 from pathlib import Path
 
 from bench.tables import TableData
 
 PAGE_FILE = "benchmarks.md"
 _CHART_FILE = "benchmarks.svg"
+_RUNS_FILE = "benchmarks-runs.csv"
 _WIDTH = 100
 _HEAD = """\
 # Benchmarks
 
 This page compares a three-node cluster with Redis and etcd. All nodes and the load generator share
 one machine and one disk, so the ratios say more than the rates. Unless noted, Redis is one server
-with `appendfsync always`. A result with parentheses is a median (minimum-maximum).
-
-`./dev bench` writes this page. Each section ends with its method, date and build."""
+with `appendfsync always`. The nodes have a peer secret, and thus use TLS between them. A result with
+parentheses is a median (minimum-maximum). Ratios are computed per round. `./dev bench` writes this
+page."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -30,11 +32,13 @@ class Section:
     Attributes:
         method: the paragraphs that describe the measurement.
         chart: writes the chart to the given file.
+        files: long tables by the name of their CSV file, to which the method links.
     """
 
     tables: Sequence[TableData]
     method: Sequence[str]
     chart: Callable[[Path], None] | None = None
+    files: Mapping[str, TableData] = field(default_factory=dict)
 
 
 def split_sections(page: str) -> dict[str, str]:
@@ -50,6 +54,19 @@ def _wrap(paragraph: str) -> str:
     )
 
 
+def _record_run(file: Path, title: str, provenance: str) -> list[str]:
+    """Stores how the section was measured. Returns a paragraph for each run that is on the page."""
+    _, *rows = csv.reader(file.read_text().splitlines() if file.exists() else [""])
+    runs = {name: run for name, run in rows} | {title: provenance}
+    TableData(("section", "run"), list(runs.items())).write_csv(file)
+    if set(runs.values()) == {provenance}:
+        return [provenance]
+    return [
+        f"- **{'; '.join(name for name in runs if runs[name] == run)}.** {run}"
+        for run in dict.fromkeys(runs.values())
+    ]
+
+
 def update_page(
     directory: Path, titles: Sequence[str], title: str, section: Section, provenance: str
 ) -> None:
@@ -60,9 +77,12 @@ def update_page(
         section.chart(directory / _CHART_FILE)
         blocks.append(f"![{title}]({_CHART_FILE})")
     blocks += [table.markdown() for table in section.tables]
-    blocks += map(_wrap, [*section.method, provenance])
+    blocks += map(_wrap, section.method)
+    for name, table in section.files.items():
+        table.write_csv(directory / name)
     file = directory / PAGE_FILE
     texts = split_sections(file.read_text()) if file.exists() else {}
     texts[title] = "\n\n".join(blocks)
     parts = [f"## {name}\n\n{texts[name]}" for name in titles if name in texts]
-    file.write_text("\n\n".join([_HEAD, *parts]) + "\n")
+    runs = map(_wrap, _record_run(directory / _RUNS_FILE, title, provenance))
+    file.write_text("\n\n".join([_HEAD, *parts, "## Machine and build", *runs]) + "\n")

@@ -20,9 +20,7 @@ _WORKLOADS = {
     "SET c=50 P=1": "`SET`, 50 clients",
     "SET c=50 P=16": "`SET`, pipelined",
     "GET c=50 P=1": "`GET`, 50 clients",
-    "BullMQ jobs": "BullMQ jobs",
-    "SET c=50, follower": "`SET`, 50 clients, through a proxy and a follower",
-    "GET c=50, follower": "`GET`, 50 clients, through a proxy and a follower",
+    "SET c=50, follower": "`SET`, 50 clients, proxy to a follower",
 }
 
 
@@ -53,19 +51,16 @@ def with_figures(readme: str, page: str) -> str:
     sections = split_sections(page)
     versions = dict(re.findall(r"\n- \*\*(.+?)\*\* ([\d.]*\d)", page))
 
-    def table(rows: list[tuple[str, ...]], *peers: str) -> str:
-        header = "Workload", "Operations/s", *(f"vs. {name} {versions[name]}" for name in peers)
-        return TableData(header, rows).markdown()
-
     rows = _rows(sections[throughput.TITLE], "relative to Redis", "relative to etcd")
-    if proxies.TITLE in sections:
-        rows += _rows(sections[proxies.TITLE], "relative to Redis", "")
-    tables = (
-        table(rows, REDIS, ETCD),
-        "A separate run, with another load generator:",
-        table(_rows(sections[replicated.TITLE], "ratio"), REPLICATED_REDIS),
+    rows += _rows(sections[proxies.TITLE], "relative to Redis", "")
+    peers = (f"vs. {name} {versions[name]}" for name in (REDIS, ETCD))
+    table = TableData(("Workload", "Operations/s", *peers), rows).markdown()
+    ratios = [ratio for *_, ratio in _rows(sections[replicated.TITLE], "ratio")]
+    figures = (
+        f"{table}\n\nIn a separate run, the first three workloads reached {', '.join(ratios)} the "
+        f"rate of a Redis {versions[REPLICATED_REDIS]}\n"
+        "that waits for one of two replicas, and **can still lose writes**."
     )
-    figures = "\n\n".join(tables)
     updated, count = _BLOCK.subn(lambda match: f"{match[1]}\n{figures}\n{match[2]}", readme)
     assert count == 1, "README.md lacks the comments that enclose the figures"
     return updated

@@ -1,9 +1,11 @@
-"""Formats results as tables for the terminal and for Markdown."""
+"""Formats results as tables for the terminal, Markdown and CSV."""
 
 from __future__ import annotations
 
+import csv
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
+from pathlib import Path
 from statistics import median
 
 from rich.console import Console
@@ -31,6 +33,10 @@ class TableData:
     def markdown(self) -> str:
         numeric = len(self.header) - self.labels
         return "\n".join(markdown_table(self.header, self.rows, numeric_columns=numeric))
+
+    def write_csv(self, file: Path) -> None:
+        with file.open("w", newline="") as output:
+            csv.writer(output, lineterminator="\n").writerows([self.header, *self.rows])
 
 
 def parse_rows(text: str) -> list[list[str]]:

@@ -174,8 +174,8 @@ def run(options: Options) -> Section:
     header = "feature", "time", "peer", "kvcluster, ms", "peer, ms", "ratio"
     method = [
         f"Lower is better. The cluster and Redis {version} are set up as for "
-        "[Throughput](#throughput), except in the starts. The two sides alternate, and ratios are "
-        f"computed per round. Rounds: {options.rounds}.",
+        "[Throughput](#throughput), except in the starts. The two sides alternate. "
+        f"Rounds: {options.rounds}.",
         f"- **Locks.** The threads acquire one lock {_ACQUISITIONS} times in all, and hold it for "
         f"{_HOLD_SECONDS * 1000:g} ms. Both locks use the cluster. The time is that of the client "
         "and all nodes for one acquisition and its release.",

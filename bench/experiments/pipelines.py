@@ -22,6 +22,7 @@ from tests.harness.servers import redis_version
 
 TITLE = "Pipelines on one connection"
 
+_SHAPES_FILE = "benchmarks-pipelines.csv"
 _ROUND_TRIP_MS = 2
 # A pipeline takes milliseconds, so it needs more rounds than the other benchmarks.
 _PIPELINES_PER_ROUND = 2
@@ -172,10 +173,10 @@ def run(options: Options) -> Section:
             ratios = " / ".join(map(str, _ratios(results[shape]).values()))
             options.log(f"{shape.title}: {ratios} times Redis")
     method = [
-        "Each shape repeats a few commands in one pipeline (`bench/shapes.py`). The columns for "
-        f"the nodes show its time divided by the time on Redis {redis_version()}, so lower is "
-        "better. Large collections have 10,000 elements, and range reads return 10 of them. The "
-        "client encodes the commands before it starts the clock, and checks the replies later.",
+        "Each shape repeats a few commands in one pipeline (`bench/shapes.py`). "
+        f"[The table of all shapes]({_SHAPES_FILE}) has each time divided by the time on Redis "
+        f"{redis_version()}. Large collections have 10,000 elements, and range reads return 10 of "
+        "them. The time excludes encoding the commands and checking the replies.",
         f"Each time is the median of {count} pipelines, which alternate between the servers. A "
         f"slow shape gets fewer pipelines, because it stops after {_SECONDS_PER_RESULT:g} s. "
         "Redis syncs after each read from the socket that contains a write, and thus several "
@@ -184,4 +185,5 @@ def run(options: Options) -> Section:
         "trip between two nodes. The proxy also uses CPU time. Clients and Redis have no added "
         "delay. The election timeout is {}-{} ms.".format(*ELECTION_TIMEOUT_MS),
     ]
-    return Section(tables(results, single_write), method)
+    summary, details = tables(results, single_write)
+    return Section([summary], method, files={_SHAPES_FILE: details})

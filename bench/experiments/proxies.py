@@ -114,6 +114,6 @@ def run(options: Options) -> Section:
         f"The cluster and Redis {redis_version()} are set up as for [Throughput](#throughput), "
         f"but run for the whole benchmark. `redis-benchmark` sends {requests:,} requests to "
         f"{_KEYS:,} keys in each run. The rate includes the time to connect. The three kinds of "
-        f"runs rotate, and ratios are computed per round. Rounds: {options.rounds}.",
+        f"runs rotate. Rounds: {options.rounds}.",
     ]
     return Section([TableData((*header, "loop/Redis", "loop/Redis, direct"), rows)], method)

@@ -45,7 +45,7 @@ def run(options: Options) -> Section:
         "that lacks them.",
         "The workloads and the cluster are those of [Throughput](#throughput), but both systems "
         "get their load from `bench/load.py`, which checks every reply. The systems alternate, "
-        f"with new data directories. Ratios are computed per round. Rounds: {options.rounds}.",
+        f"with new data directories. Rounds: {options.rounds}.",
     ]
     rows: list[tuple[str, ...]] = []
     for workload in options.select(SET_WORKLOADS):

@@ -25,6 +25,7 @@ TITLE = "Throughput"
 
 KEYS = 100_000
 QUICK_DIVISOR = 50
+_DETAILS_FILE = "benchmarks-throughput.csv"
 # redis-benchmark replaces this with 12 random digits. A value contains it, so that it changes.
 _RANDOM = "__rand_int__"
 _VALUE = _RANDOM.ljust(VALUE_BYTES, "v")
@@ -157,7 +158,7 @@ def _details(results: Mapping[str, Samples]) -> TableData:
             latencies = zip(*(run.report.latency_ms for run in runs), strict=True)
             rows.append(
                 (
-                    title if system == KVCLUSTER else "",
+                    title,
                     system,
                     spread([run.report.per_second for run in runs], rounded),
                     " / ".join(f"{median(values):.2f}" for values in latencies),
@@ -174,15 +175,14 @@ def _method(workloads: Sequence[Workload], options: Options) -> list[str]:
     method = [
         "**loop/Redis** is the CPU time that the leader's event loop spends on an operation, "
         "divided by Redis's CPU time. Lower is better. With a machine for each node, that loop "
-        "limits throughput. The second table has the CPU time per operation of the loop, of all "
-        "the leader's threads, and of all nodes.",
+        f"limits throughput. [The details]({_DETAILS_FILE}) have latencies and CPU times.",
         "`redis-benchmark` sends all requests to the leader, over `c` connections with a pipeline "
         f"depth of `P`. It picks among {KEYS:,} keys or elements at random. Values have "
         f"{VALUE_BYTES} bytes. `EVAL` runs a rate limiter.",
         "A run sends a fixed number of requests, which takes a few seconds at most "
         "(`bench/experiments/throughput.py`). Writes follow a warmup of half that number. Each "
         "round runs every workload on every system, with new data directories and in rotating "
-        f"order. Ratios are computed per round. Rounds: {options.rounds}.",
+        f"order. Rounds: {options.rounds}.",
         "- **kvcluster** has three nodes with spare WAL segments, and an election timeout of "
         "{}-{} ms. An acknowledged write is on disk on two nodes. Reads are linearizable. Each "
         "node writes a checkpoint before and after a run. The second one counts toward the CPU "
@@ -193,9 +193,8 @@ def _method(workloads: Sequence[Workload], options: Options) -> list[str]:
     if any(workload.etcd_requests for workload in workloads):
         method.append(
             f"- **etcd** {systems.etcd_version()} has three members with default settings, and "
-            "thus no TLS. An "
-            "acknowledged write is on disk on two members. Reads are linearizable. The load comes "
-            "from etcd's `benchmark` tool, whose clients share one connection and read one key."
+            "thus the same guarantees, but no TLS. The load comes from etcd's `benchmark` tool, "
+            "whose clients share one connection and read one key."
         )
     if any(workload.command is None for workload in workloads):
         method.append(
@@ -219,4 +218,5 @@ def run(options: Options) -> Section:
                 rate = rounded(sample.report.per_second)
                 options.log(f"round {number + 1}: {workload.title}: {name}: {rate}/s")
     ratios = {title: _relative_rates(samples, REDIS) for title, samples in results.items()}
-    return Section([_summary(results), _details(results)], method, partial(plot_ratios, ratios))
+    files = {_DETAILS_FILE: _details(results)}
+    return Section([_summary(results)], method, partial(plot_ratios, ratios), files)

@@ -14,8 +14,9 @@ from bench import systems
 from bench.experiments.latency import percentiles_ms
 from bench.load import Load, drive, gets, saturate, sets
 from bench.options import Options
+from bench.page import PAGE_FILE, Section, split_sections, update_page
 from bench.readme import with_figures
-from bench.tables import parse_rows
+from bench.tables import TableData, parse_rows
 from tests.harness import HarnessError
 from tests.harness.resp import Connection
 
@@ -118,6 +119,17 @@ def test_each_row_of_the_readme_has_the_figures_of_one_run() -> None:
         ["Operations/s", "vs. Redis 7.0", "vs. etcd 3.7"],
         ["1,000", "0.11", "1.10"],
         ["2,000", "0.22", ""],
-        ["Operations/s", "vs. Replicated Redis 8.8"],
-        ["3,000", "3.30"],
     ]
+    assert "reached 3.30\N{MULTIPLICATION SIGN} the rate of a Redis 8.8" in readme
+
+
+def test_the_page_names_the_run_of_each_section_and_keeps_long_tables_apart(tmp_path: Path) -> None:
+    def update(title: str, run: str) -> str:
+        section = Section([], ["Method."], files={"long.csv": TableData(("a",), [("1,000",)])})
+        update_page(tmp_path, ["A", "B"], title, section, run)
+        return split_sections((tmp_path / PAGE_FILE).read_text())["Machine and build"]
+
+    update("A", "Monday.")
+    assert update("B", "Monday.") == "Monday."
+    assert update("B", "Friday.") == "- **A.** Monday.\n\n- **B.** Friday."
+    assert (tmp_path / "long.csv").read_text() == 'a\n"1,000"\n'
