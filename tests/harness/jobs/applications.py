@@ -90,18 +90,23 @@ class _Application:
 class Applications:
     """One application for each library in `names`. `stack` owns the workers.
 
-    The workers connect to `worker_hosts` if it is given, and otherwise to the store's nodes.
+    The workers and the producers connect to the store's nodes, unless their hosts are given.
     """
 
     def __init__(
-        self, stack: ExitStack, store: Store, names: Iterable[str], worker_hosts: Sequence[str] = ()
+        self,
+        stack: ExitStack,
+        store: Store,
+        names: Iterable[str],
+        worker_hosts: Sequence[str] = (),
+        producer_hosts: Sequence[str] = (),
     ) -> None:
         self._all: dict[str, _Application] = {}
         hosts = list(store.hosts.values())
         for name in names:
             argv = *python(), "-m", libraries.__name__, name, *(worker_hosts or hosts)
             worker = stack.enter_context(closing(process_in(Path.cwd() / name, *argv)))
-            self._all[name] = _Application(libraries.connect(name, hosts), worker)
+            self._all[name] = _Application(libraries.connect(name, producer_hosts or hosts), worker)
         self._live = [each for name, each in self._all.items() if name != libraries.BACKLOG]
 
     def tallies(self) -> dict[str, Tally]:

@@ -17,6 +17,7 @@ from tests.campaigns.deployment.soak.report import Report
 from tests.campaigns.deployment.soak.usage import sampling
 from tests.harness import HarnessError
 from tests.harness.jobs.applications import RECONNECT_SECONDS, Applications
+from tests.harness.jobs.balancer import Balancer
 from tests.harness.jobs.stores import ClusterStore, wait_for
 
 # A restart would hide a leak, so this node is never killed.
@@ -72,8 +73,9 @@ def run_soak(duration_s: float, jobs_per_second: float, seed: int) -> Report:
         store = ClusterStore(stack, Path.cwd(), _FLAGS)
         wait_for(store.healthy_primary, "the cluster to start")
         processes = {node: store.process(node) for node in store.hosts}
+        proxy = [Balancer(stack, store).HOST]
         with ExitStack() as workers:
-            applications = Applications(workers, store, ("BullMQ", "Celery"))
+            applications = Applications(workers, store, ("BullMQ", "Celery"), proxy, proxy)
             with applications.producing(jobs_per_second), sampling(processes) as samples:
                 faults = _inject_faults(store, applications, duration_s, random.Random(seed))
             print("Waiting for the remaining jobs")
@@ -97,7 +99,8 @@ def _inject_faults(
         name = f"{fault.kind} {fault.role if len(targets) == 1 else 'majority'}"
         counts[name] += 1
         jobs = ", ".join(
-            f"{library} {tally.acknowledged} ({len(tally.never_ran)} pending)"
+            f"{library} {tally.acknowledged} "
+            f"({len(tally.never_ran)} pending, {tally.ran_again} repeated)"
             for library, tally in applications.tallies().items()
         )
         print(
