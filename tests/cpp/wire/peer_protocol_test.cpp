@@ -1,42 +1,20 @@
 // The peer protocol matches the bytes that the last release sends, in both directions.
 #include <gtest/gtest.h>
 
-#include <fstream>
-#include <map>
 #include <memory>
 #include <set>
-#include <sstream>
-#include <string>
 #include <variant>
 #include <vector>
 
-#include "base/digest.hpp"
 #include "wire/peer_frame.hpp"
+#include "wire/recorded_encodings.hpp"
 #include "wire/sample_peer_messages.hpp"
 
 namespace kvcluster::wire {
 namespace {
 
-// Returns the hexadecimal encoding of each sample.
-std::map<std::string, std::string> recorded() {
-  std::ifstream file(KV_TEST_DATA_DIR "/../data/peer-protocol.txt");
-  std::map<std::string, std::string> encodings;
-  for (std::string line; std::getline(file, line);) {
-    if (line.starts_with('#')) continue;
-    std::istringstream words(line);
-    std::string name;
-    words >> name;
-    words >> encodings[name];
-  }
-  return encodings;
-}
-
-std::string hex(const Bytes& bytes) {
-  return to_hex(std::vector<std::uint8_t>(bytes.begin(), bytes.end()));
-}
-
 TEST(PeerProtocol, MessagesHaveTheirRecordedEncoding) {
-  auto encodings = recorded();
+  auto encodings = recorded_encodings("peer-protocol.txt");
   for (const auto& [name, message] : sample_messages()) {
     SCOPED_TRACE(name);
     PeerFrameBuilder builder;
@@ -53,7 +31,7 @@ TEST(PeerProtocol, MessagesHaveTheirRecordedEncoding) {
 }
 
 TEST(PeerProtocol, GreetingsHaveTheirRecordedEncoding) {
-  auto encodings = recorded();
+  auto encodings = recorded_encodings("peer-protocol.txt");
   for (const auto& [name, greeting] : sample_greetings()) {
     SCOPED_TRACE(name);
     Bytes bytes;
@@ -78,7 +56,8 @@ TEST(PeerProtocol, EveryMessageTypeHasASample) {
 }
 
 TEST(PeerProtocol, EveryRecordedEncodingHasASample) {
-  EXPECT_EQ(recorded().size(), sample_messages().size() + sample_greetings().size());
+  EXPECT_EQ(recorded_encodings("peer-protocol.txt").size(),
+            sample_messages().size() + sample_greetings().size());
 }
 
 }  // namespace

@@ -1,0 +1,64 @@
+// Proxies and nodes are upgraded separately, so their messages must keep the released bytes.
+#include <gtest/gtest.h>
+
+#include <map>
+#include <string>
+
+#include "wire/link.hpp"
+#include "wire/recorded_encodings.hpp"
+#include "wire/stream_protocol.hpp"
+
+namespace kvcluster::wire {
+namespace {
+
+TEST(ProxyProtocol, MessagesHaveTheirRecordedEncoding) {
+  std::map<std::string, std::string> encodings;
+  encodings["offer"] = hex(Bytes(kStreamOfferHeader) + ": " + to_text({"ab", 300, Index(400)}));
+  encodings["command"] = hex(Bytes(kStreamCommand));
+
+  const StreamPlace place{300, 400, Index(500), /*has_failed_transaction=*/true, false, "wait"};
+  for (const auto& [name, hello] : std::map<std::string, StreamHello>{
+           {"hello-new", {Bytes(16, 'p'), "ab", 1, 2}},
+           {"hello-resumed", {Bytes(16, 'p'), "ab", 1, 2, true, place, 700, 600, 800}}}) {
+    encodings[name] = hex(encode(hello));
+    EXPECT_EQ(decode_stream_hello(encode(hello)), hello);
+  }
+
+  using enum FrameKind;
+  for (const auto& [name, frame] : std::map<std::string, StreamFrame>{
+           {"frame-output", {kOutput, 200, place, false, 3, "state"}},
+           {"frame-move", {kMove, 0, place, true}},
+           {"frame-move-or-end", {kMoveOrEnd, 0, {.since = {}, .ends_at_move = true}}},
+           {"frame-undecided", {kUndecided}},
+           {"frame-end", {kEnd}}}) {
+    Bytes bytes;
+    encode(frame, bytes);
+    encodings[name] = hex(bytes);
+    StreamFrame decoded;
+    EXPECT_EQ(decode_stream_frame(bytes, decoded).value(), bytes.size());
+    EXPECT_EQ(decoded, frame);
+  }
+
+  const auto add_link_message = [&](const std::string& name, LinkMessage kind,
+                                    std::uint64_t channel, std::size_t size) {
+    Bytes bytes;
+    encode(kind, channel, size, bytes);
+    encodings[name] = hex(bytes);
+  };
+  add_link_message("link-open", LinkMessage::kOpen, 300, 0);
+  add_link_message("link-data", LinkMessage::kData, 300, 400);
+  // Each end relies on the windows of the other, so their sizes are part of the protocol.
+  add_link_message("link-window", LinkMessage::kWindow, 300, Link::kWindowBytes);
+  add_link_message("link-window-max", LinkMessage::kWindow, 300, Link::kMaxWindowBytes);
+  add_link_message("link-end", LinkMessage::kEnd, 300, 0);
+  add_link_message("link-reset", LinkMessage::kReset, 300, 0);
+  add_link_message("link-probe", LinkMessage::kProbe, 0, 0);
+  add_link_message("link-echo", LinkMessage::kEcho, 0, 0);
+
+  auto recorded = recorded_encodings("proxy-protocol.txt");
+  EXPECT_EQ(recorded.size(), encodings.size());
+  for (const auto& [name, encoding] : encodings) EXPECT_EQ(encoding, recorded[name]) << name;
+}
+
+}  // namespace
+}  // namespace kvcluster::wire
