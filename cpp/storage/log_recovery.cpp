@@ -202,7 +202,7 @@ Status check_has_peers(const raft::Configuration& members, NodeId self, bool mem
                        const std::string& corruption) {
   if (members.members.size() > 1 || members.find(self) == nullptr) return {};
   return fail(ErrorCode::kCorruption,
-              fmt::format("{}. {} see docs/runbooks/damaged-node.md", corruption,
+              fmt::format("{}. {} see docs/runbooks/lost-quorum.md#a-damaged-node", corruption,
                           members_known ? "The node has no peer that could repair it, so"
                                         : "The member list is also lost. Specify the peers with "
                                           "--peers. If the node has no peers,"));

@@ -16,8 +16,8 @@ namespace kvcluster::frontend {
 
 inline constexpr BytesView kRedisFilesAdvice =
     "If Redis still ran on this volume, its last writes are missing here. Stop it, and choose "
-    "which writes to keep, as in docs/runbooks/dumps.md#if-redis-was-still-running. A Kubernetes "
-    "Deployment needs `strategy: Recreate`.";
+    "which writes to keep, as in docs/guides/replacing-redis.md#if-redis-was-still-running. "
+    "A Kubernetes Deployment needs `strategy: Recreate`.";
 
 struct Problem {
   // Complete sentences. Nodes that see the same problem of the cluster use the same words.

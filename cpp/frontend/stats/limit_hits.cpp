@@ -16,7 +16,7 @@ struct Limit {
   BytesView description = {};
 };
 
-// docs/runbooks/monitoring.md lists these names.
+// docs/reference/limits.md lists these names.
 constexpr Limit kLimits[] = {
     {LimitKind::kExecutionTime, "execution_time", "max-execution-time-ms"},
     {LimitKind::kRequestMemory, "request_memory", "max-request-memory-bytes"},

@@ -103,7 +103,7 @@ Duration WriteOrder::longest_delay(const Write& write, Instant begin, Instant un
   return longest;
 }
 
-// The quotations are from exceptions.md. Three of its exceptions need no clause. The simulator has
+// The quotations are from guarantees.md. Three of its exceptions need no clause. The simulator has
 // no proxy and no Unix socket, and Absence::served omits the idle time that restarted voters
 // forget.
 std::optional<std::string> WriteOrder::why_forbidden(const Write& write) const {
