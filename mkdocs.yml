@@ -112,7 +112,7 @@ plugins:
             signature_crossrefs: true
             inherited_members: true
             filters: ["!^_"]
-            extensions: [.ci/native_docstrings.py, .ci/doctest_fences.py]
+            extensions: [tools/docs/native_docstrings.py, tools/docs/doctest_fences.py]
 
 markdown_extensions:
   - admonition

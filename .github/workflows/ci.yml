@@ -81,7 +81,7 @@ jobs:
         env:
           REGISTRY: ${{ vars.IMAGE_REGISTRY }}
         run: |
-          image=$(python3 .ci/release_deploy.py dist --version "${GITHUB_REF_NAME#v}" \
+          image=$(python3 tools/release/published_files.py dist --version "${GITHUB_REF_NAME#v}" \
             --registry "$REGISTRY" --repository "$GITHUB_REPOSITORY" \
             --source-url "$GITHUB_SERVER_URL/$GITHUB_REPOSITORY/blob/$GITHUB_REF_NAME")
           helm lint --strict dist/kvcluster-*-chart.tgz

@@ -59,41 +59,16 @@ def _log(line: str) -> None:
 
 
 def _parse_arguments() -> argparse.Namespace:
-    parser = argparse.ArgumentParser(
-        prog="./dev compat",
-        description="Run third-party Redis test suites and update docs/results/compatibility.md.",
-    )
-    parser.add_argument(
-        "--only",
-        choices=[*_OWN_SUITES, *suites()],
-        help="run one suite and update only its section",
-    )
-    parser.add_argument(
-        "--resp-repository",
-        metavar="DIR",
-        default=RESP_REPOSITORY,
-        help="a local clone of resp-compatibility [default: %(default)s]",
-    )
-    parser.add_argument(
-        "--bullmq-repository", metavar="DIR", type=Path, help="a clone of BullMQ; adds its tests"
-    )
-    parser.add_argument(
-        "--redis-repository",
-        metavar="DIR",
-        type=Path,
-        help="a clone of Redis; its tests replace those of the distribution's version",
-    )
-    parser.add_argument(
-        "--proxy",
-        nargs="*",
-        metavar="FILE",
-        help="compare a third-party suite, or these files of it, through the proxy with a direct "
-        "run (no page update)",
-    )
-    trial = parser.add_argument_group(f"trial runs of {', '.join(_OWN_SUITES)} (no page update)")
-    trial.add_argument("--scale", type=float, default=1.0, help="fraction of the full size")
-    trial.add_argument("--part", help="run one command family, library, program or source")
-    trial.add_argument("--on-redis", action="store_true", help="test Redis instead of a cluster")
+    # tools/dev/commands/compat.sh describes the options.
+    parser = argparse.ArgumentParser(prog="./dev compat", add_help=False)
+    parser.add_argument("--only", choices=[*_OWN_SUITES, *suites()])
+    parser.add_argument("--resp-repository", metavar="DIR", default=RESP_REPOSITORY)
+    parser.add_argument("--bullmq-repository", metavar="DIR", type=Path)
+    parser.add_argument("--redis-repository", metavar="DIR", type=Path)
+    parser.add_argument("--proxy", nargs="*", metavar="FILE")
+    parser.add_argument("--scale", type=float, default=1.0)
+    parser.add_argument("--part")
+    parser.add_argument("--on-redis", action="store_true")
     arguments = parser.parse_args()
     arguments.is_trial = arguments.scale != 1 or arguments.part or arguments.on_redis
     if arguments.is_trial and arguments.only not in _OWN_SUITES:

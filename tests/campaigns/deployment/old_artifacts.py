@@ -24,7 +24,10 @@ def old_packages() -> Path:
     source = LAST_RELEASE.source()
     packages, partial = source / "dist", source / "dist.partial"
     if not packages.exists():
-        run(sys.executable, source / ".ci/release.py", LAST_RELEASE.wheel(), partial)
+        script = source / "tools/release/packages.py"
+        if not script.exists():
+            script = source / ".ci/release.py"  # Its path up to version 0.7.0.
+        run(sys.executable, script, LAST_RELEASE.wheel(), partial)
         partial.rename(packages)
     return packages
 

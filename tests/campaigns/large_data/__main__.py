@@ -23,18 +23,14 @@ _MARKER = f"<!-- `{_COMMAND}` writes the rest of this page. -->"
 
 
 def _parse_options() -> Options:
-    parser = argparse.ArgumentParser(prog=_COMMAND, description=__doc__)
-    for flag, default, text in (
-        ("--data-mb", 2000, "size of the values on each node"),
-        ("--memory-mib", 256, "memory limit of each node"),
-        ("--seconds", 20, "minimum duration of the runs at the full and at half the rate"),
-        ("--timeout", 1800, "seconds after which a step counts as unfinished"),
-        ("--seed", random.randrange(1 << 32), "seed for the choice of keys"),
-        ("--output", BUILD / "large-data", "directory for the logs, the page and temporary data"),
-    ):
-        parser.add_argument(
-            flag, type=type(default), default=default, help=f"{text} [default: %(default)s]"
-        )
+    # tools/dev/commands/large_data_test.sh describes the options.
+    parser = argparse.ArgumentParser(prog=_COMMAND, add_help=False)
+    parser.add_argument("--data-mb", type=int, default=2000)
+    parser.add_argument("--memory-mib", type=int, default=256)
+    parser.add_argument("--seconds", type=int, default=20)
+    parser.add_argument("--timeout", type=int, default=1800)
+    parser.add_argument("--seed", type=int, default=random.randrange(1 << 32))
+    parser.add_argument("--output", type=Path, default=BUILD / "large-data")
     return Options(**vars(parser.parse_args()))
 
 

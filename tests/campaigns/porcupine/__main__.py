@@ -36,15 +36,12 @@ _MIN_MOVES_PER_MINUTE = 5  # Of connections.
 
 
 def _parse_arguments() -> argparse.Namespace:
-    parser = argparse.ArgumentParser(prog="./dev porcupine", description=__doc__)
-    parser.add_argument("--minutes", type=float, default=2.0, help="duration [default: 2]")
-    parser.add_argument("--seed", type=int, default=random.randrange(2**31), help="random seed")
-    parser.add_argument("--readonly", action="store_true", help="use stale reads, which must fail")
-    parser.add_argument(
-        "--only",
-        choices=("direct", "proxies", "direct-retries"),
-        help="one run, of which direct-retries must fail [default: direct, then proxies]",
-    )
+    # tools/dev/commands/porcupine.sh describes the options.
+    parser = argparse.ArgumentParser(prog="./dev porcupine", add_help=False)
+    parser.add_argument("--minutes", type=float, default=2.0)
+    parser.add_argument("--seed", type=int, default=random.randrange(2**31))
+    parser.add_argument("--readonly", action="store_true")
+    parser.add_argument("--only", choices=("direct", "proxies", "direct-retries"))
     arguments = parser.parse_args()
     if arguments.readonly and arguments.only not in (None, "direct"):
         parser.error("--readonly applies only to the run direct")

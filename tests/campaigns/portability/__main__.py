@@ -18,9 +18,10 @@ def main() -> int:
         "oldest": lambda: with_oldest_dependencies(directory),
         "user": lambda: as_ordinary_user(arguments.pattern),
     }
-    parser = argparse.ArgumentParser(prog="./dev portability", description=__doc__)
-    parser.add_argument("--only", choices=steps, help="one step [default: all]")
-    parser.add_argument("--pattern", help="the argument of ./dev test in the step user")
+    # tools/dev/commands/portability.sh describes the options.
+    parser = argparse.ArgumentParser(prog="./dev portability", add_help=False)
+    parser.add_argument("--only", choices=steps)
+    parser.add_argument("--pattern")
     parser.add_argument("--directory", type=Path, default=BUILD / "portability")
     arguments = parser.parse_args()
     directory = arguments.directory.resolve()

@@ -86,9 +86,10 @@ def _upgrade_unfinished(seed: int) -> None:
 
 
 def main() -> int:
-    parser = argparse.ArgumentParser(prog="./dev upgrade-test", description=__doc__)
-    parser.add_argument("--seed", type=int, default=random.randrange(2**31), help="random seed")
-    parser.add_argument("--data-mb", type=int, default=10, help="data size for a raise")
+    # tools/dev/commands/upgrade_test.sh describes the options.
+    parser = argparse.ArgumentParser(prog="./dev upgrade-test", add_help=False)
+    parser.add_argument("--seed", type=int, default=random.randrange(2**31))
+    parser.add_argument("--data-mb", type=int, default=10)
     arguments = parser.parse_args()
     seed = arguments.seed
     shutil.rmtree(_OUTPUT, ignore_errors=True)

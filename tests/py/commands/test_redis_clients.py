@@ -25,7 +25,7 @@ from tests.harness.resp import Connection
 from tests.py.support.clusters import StartCluster
 from tests.py.support.effort import sized
 from tests.py.support.processes import run_tool
-from tests.py.support.repository import import_ci_script
+from tests.py.support.repository import import_tool
 
 
 @pytest.fixture(params=["leader", "follower"])
@@ -192,7 +192,7 @@ def test_redis_cli_help_shows_command_syntax(port: int, repository: Path) -> Non
     page = (repository / "docs/reference/commands.md").read_text()
     commands = re.findall(r"^- \*\*(\S+)\*\*(?: `(.*)`)?<br>", page, re.MULTILINE)
     output: dict[str, str] = {}
-    for group in import_ci_script(repository, "reference_tables").GROUPS:
+    for group in import_tool(repository, "docs/reference_tables").GROUPS:
         result = run_tool("redis-cli", "-p", str(port), "help", f"@{group}")
         assert result.stderr == ""
         output |= dict(re.findall(r"\x1b\[1m(\S+)\x1b\[0m \x1b\[90m(.*?)\x1b\[0m", result.stdout))

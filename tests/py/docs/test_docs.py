@@ -15,7 +15,7 @@ from playwright.sync_api import Browser, expect
 
 from kvcluster import native
 from tests.harness.commands import capture
-from tests.py.support.repository import import_ci_script
+from tests.py.support.repository import import_tool
 
 RESOURCE_URL = re.compile(r'<(?:script|img|link|iframe)\b[^>]*\b(?:src|href)="([^"]+)"')
 SOURCE_DIRS = (
@@ -31,6 +31,7 @@ SOURCE_DIRS = (
     "notebooks",
     "python",
     "tests",
+    "tools",
 )
 # Matches a source path in backticks.
 SOURCE_PATH = re.compile(rf"`((?:{'|'.join(SOURCE_DIRS)})/[\w./-]+\.\w+)`")
@@ -191,7 +192,7 @@ def test_public_classes_have_distinct_names() -> None:
 
 @pytest.mark.full
 def test_cpp_reference_builds_without_warnings(repository: Path, tmp_path: Path) -> None:
-    settings = (repository / ".ci" / "Doxyfile").read_text()
+    settings = (repository / "tools/docs/Doxyfile").read_text()
     settings += f"\nINPUT = cpp/raft\nOUTPUT_DIRECTORY = {tmp_path}\n"
     result = capture("doxygen", "-", stdin=settings, cwd=repository)
     assert result.returncode == 0, result.stderr
@@ -209,12 +210,12 @@ def test_cpp_reference_builds_without_warnings(repository: Path, tmp_path: Path)
 )
 def test_doxygen_reads_plain_comments(repository: Path, line: str, expected: str) -> None:
     assert (
-        import_ci_script(repository, "doxygen_filter").convert(["#pragma once", line])[1]
+        import_tool(repository, "docs/doxygen_filter").convert(["#pragma once", line])[1]
         == expected
     )
 
 
 def test_doctest_is_shown_as_code(repository: Path) -> None:
-    fenced = import_ci_script(repository, "doctest_fences").add_fences
+    fenced = import_tool(repository, "docs/doctest_fences").add_fences
     shown = fenced("Adds.\n\n>>> 1 + 1  # doctest: +SKIP\n2\n\nNo more.")
     assert shown == "Adds.\n\n```pycon\n>>> 1 + 1\n2\n```\n\nNo more."

@@ -124,7 +124,7 @@ def test_the_animation_has_at_most_one_megabyte(repository: Path) -> None:
 @pytest.mark.full
 def test_the_script_records_an_animation(repository: Path, tmp_path: Path) -> None:
     animation = tmp_path / "lab.gif"
-    done = capture(sys.executable, repository / ".ci/record_lab.py", animation)
+    done = capture(sys.executable, repository / "tools/docs/record_lab.py", animation)
     assert done.returncode == 0, done.stderr
     with Image.open(animation) as image:
         assert len(list(ImageSequence.Iterator(image))) >= 5, "one frame for each caption"

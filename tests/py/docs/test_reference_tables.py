@@ -11,14 +11,14 @@ from redis import ResponseError
 from kvcluster.native.binaries import find_binary
 from tests.py.support.clusters import PatientCluster
 from tests.py.support.docs_sandbox import Sandbox, code_blocks
-from tests.py.support.repository import ROOT, import_ci_script
+from tests.py.support.repository import ROOT, import_tool
 
 PAGES = ROOT / "docs" / "reference"
 
 
 @pytest.fixture(scope="module")
 def generator(repository: Path) -> ModuleType:
-    return import_ci_script(repository, "reference_tables")
+    return import_tool(repository, "docs/reference_tables")
 
 
 @pytest.fixture(scope="module")

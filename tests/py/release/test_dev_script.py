@@ -2,29 +2,115 @@
 
 import json
 import re
+import shutil
 import subprocess
+import sys
 from pathlib import Path
 
 import pytest
 
 from tests.harness.commands import capture
+from tests.py.support.repository import ROOT
+
+COMMANDS = sorted(file.stem.replace("_", "-") for file in ROOT.glob("tools/dev/commands/*.sh"))
 
 
 def run_dev(repository: Path, *arguments: str, cwd: Path) -> subprocess.CompletedProcess[str]:
     return capture(repository / "dev", *arguments, cwd=cwd, timeout=60)
 
 
-@pytest.mark.parametrize("command", ["bench", "test", "gate"])
-def test_help_builds_nothing(repository: Path, tmp_path: Path, command: str) -> None:
-    result = run_dev(repository, command, "--help", cwd=tmp_path)
+def copy_dev(repository: Path, directory: Path) -> None:
+    """Makes `directory` the root of a ./dev that has no sources to build."""
+    shutil.copy(repository / "dev", directory)
+    for name in ("cmake", "tools"):
+        (directory / name).symlink_to(repository / name)
+
+
+@pytest.fixture
+def checkout(repository: Path, tmp_path: Path) -> Path:
+    """A tree without build/ and .venv."""
+    copy_dev(repository, tmp_path)
+    (tmp_path / "tests").symlink_to(repository / "tests")
+    return tmp_path
+
+
+def help_text(checkout: Path, *arguments: str) -> str:
+    """Returns what the arguments print, and checks that they build nothing."""
+    before = sorted(checkout.iterdir())
+    result = run_dev(checkout, *arguments, cwd=checkout)
     assert (result.returncode, result.stderr) == (0, "")
-    assert result.stdout == run_dev(repository, "--help", cwd=tmp_path).stdout
+    assert sorted(checkout.iterdir()) == before
+    return result.stdout
 
 
-# Sources the functions of ./dev without running its main section.
+@pytest.mark.parametrize("arguments", [(), ("help",), ("--help",), ("-h",)])
+def test_overview_has_one_line_per_command(checkout: Path, arguments: tuple[str, ...]) -> None:
+    lines = help_text(checkout, *arguments).splitlines()
+    assert len(COMMANDS) > 10
+    assert sorted(line.split()[0] for line in lines if line.startswith(" ")) == COMMANDS
+
+
+@pytest.mark.parametrize("command", COMMANDS)
+def test_each_command_has_its_own_help(checkout: Path, command: str) -> None:
+    text = help_text(checkout, command, "--help")
+    assert re.findall(r"usage: \./dev (\S+)", text) == [command]
+    assert max(map(len, text.splitlines())) <= 100
+    for arguments in (("help", command), ("-h", command), (command, "--quick", "-h", "word")):
+        assert help_text(checkout, *arguments) == text
+
+
+def test_every_listed_command_exists(checkout: Path) -> None:
+    functions = capture("bash", "-c", "source ./dev; compgen -A function command_", cwd=checkout)
+    defined = [name.removeprefix("command_").replace("_", "-") for name in functions.stdout.split()]
+    assert sorted(defined) == COMMANDS
+
+
+@pytest.mark.parametrize("command", COMMANDS)
+def test_unknown_option_prints_the_help_of_its_command(checkout: Path, command: str) -> None:
+    result = run_dev(checkout, command, "--fast", cwd=checkout)
+    assert (result.returncode, result.stdout) == (2, "")
+    assert result.stderr == f"dev: unknown option --fast\n\n{help_text(checkout, command, '-h')}"
+
+
+@pytest.mark.parametrize(
+    ("command", "program"),
+    [
+        ("bench", "bench"),
+        ("compat", "tests/campaigns/compatibility"),
+        ("deploy-test", "tests/campaigns/deployment"),
+        ("large-data-test", "tests/campaigns/large_data"),
+        ("porcupine", "tests/campaigns/porcupine"),
+        ("portability", "tests/campaigns/portability"),
+        ("upgrade-test", "tests/campaigns/upgrade"),
+    ],
+)
+def test_help_lists_the_options_of_the_program(checkout: Path, command: str, program: str) -> None:
+    source = (ROOT / program / "__main__.py").read_text()
+    parsed = re.findall(r'\badd(?:_argument)?\(\s*"(--[\w-]+)"', source)
+    listed = re.findall(r"^  (--[\w-]+)", help_text(checkout, command, "--help"), re.MULTILINE)
+    assert sorted(listed) == sorted(parsed)
+
+
+@pytest.mark.parametrize(
+    ("arguments", "option"),
+    [
+        (("deploy-test", "--only", "compose", "--help"), "--from-source"),
+        (("deploy-test", "-h", "--only=compose"), "--from-source"),
+        (("bench", "--outages", "--help"), "--client"),
+        (("bench", "--job-queues", "--help"), "--sentinel-timeout"),
+    ],
+)
+def test_campaign_describes_its_own_options(
+    checkout: Path, arguments: tuple[str, ...], option: str
+) -> None:
+    without_venv = help_text(checkout, *arguments)
+    assert without_venv.startswith(help_text(checkout, arguments[0], "--help"))
+    assert without_venv.endswith("run ./dev test first.\n")
+    (checkout / ".venv").symlink_to(sys.prefix)
+    assert option in help_text(checkout, *arguments)
+
+
 INSTALL_SCRIPT = r"""
-sed '/^trap finish EXIT/,$d' "$1/dev" >dev
-ln -s "$1/cmake" .
 source ./dev
 ensure_venv() { :; }
 pip() { printf '%s\n' "${!#}" >>installed; }
@@ -33,17 +119,15 @@ mkdir -p .venv/bin
 ln -s /bin/true .venv/bin/python
 while read -r tree extra; do
   install_package "$extra"
-done <<<"$2"
+done <<<"$1"
 """
 
 
-def test_package_replaced_by_another_extra_is_reinstalled(repository: Path, tmp_path: Path) -> None:
+def test_package_replaced_by_another_extra_is_reinstalled(checkout: Path) -> None:
     steps = ["A test", "A bench", "A test", "A", "B bench", "A test", "A", "A bench"]
-    result = capture(
-        "bash", "-c", INSTALL_SCRIPT, "bash", repository, "\n".join(steps), cwd=tmp_path
-    )
+    result = capture("bash", "-c", INSTALL_SCRIPT, "bash", "\n".join(steps), cwd=checkout)
     assert result.returncode == 0, result.stderr
-    installed = (tmp_path / "installed").read_text().split()
+    installed = (checkout / "installed").read_text().split()
     packages = [word for word in installed if word.startswith(".")]
     assert packages == [
         ".[lab,test]",
@@ -54,17 +138,13 @@ def test_package_replaced_by_another_extra_is_reinstalled(repository: Path, tmp_
     ]
 
 
-def test_every_listed_command_exists(repository: Path, tmp_path: Path) -> None:
-    listed = re.findall(r"^  ([a-z-]+)\s", run_dev(repository, cwd=tmp_path).stdout, re.MULTILINE)
-    defined = re.findall(r"^command_(\w+)\(\)", (repository / "dev").read_text(), re.MULTILINE)
-    assert sorted(listed) == sorted(name.replace("_", "-") for name in defined)
-
-
 @pytest.mark.parametrize(
     ("arguments", "message"),
     [
         (("tset",), "unknown command tset"),
+        (("help", "tset"), "unknown command tset"),
         (("test", "--fast"), "unknown option --fast"),
+        (("porcupine", "--seed=1", "--minute", "1"), "unknown option --minute"),
         (("test", "Raft", "--all"), "unknown option --all"),
         (("build", "release"), "unknown option release"),
         (("fuzz", "resp", "soon"), "unknown option soon"),
@@ -159,10 +239,8 @@ def tree(repository: Path, tmp_path: Path) -> Path:
     for name, text in SMALL_TREE.items():
         (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
         (tmp_path / name).write_text(text)
-    for name in ("cmake", "CMakePresets.json"):
-        (tmp_path / name).symlink_to(repository / name)
-    functions, _ = (repository / "dev").read_text().split("\ntrap finish EXIT\n")
-    (tmp_path / "dev").write_text(functions)
+    (tmp_path / "CMakePresets.json").symlink_to(repository / "CMakePresets.json")
+    copy_dev(repository, tmp_path)
     return tmp_path
 
 
@@ -180,6 +258,20 @@ def test_build_installs_no_test_dependencies(tree: Path) -> None:
     words = set(output_in(tree, WITHOUT_COMPILER + "command_build").split())
     assert {"redis-tools", ".[lab]"} <= words
     assert not {"doxygen", "haproxy", "ruby-sidekiq", ".[lab,test]"} & words
+
+
+@pytest.mark.parametrize(
+    ("command", "program", "arguments"),
+    [
+        ("porcupine", "tests.campaigns.porcupine", "--seed -1 --minutes=3 --readonly"),
+        ("deploy-test", "tests.campaigns.deployment", "--only compose --from-source"),
+        ("bench", "tests.campaigns.outages", "--outages --client BullMQ"),
+    ],
+)
+def test_options_reach_the_program(tree: Path, command: str, program: str, arguments: str) -> None:
+    stubs = 'build_all() { :; }; as_root() { echo "$*"; }; '
+    output = output_in(tree, f"{stubs} main {command} {arguments}")
+    assert f"python -m {program} {arguments.removeprefix('--outages ')}\n" in output
 
 
 def test_pattern_compiles_only_matching_files_and_their_layer_without_unity(tree: Path) -> None:

@@ -19,7 +19,7 @@ SOURCE_URL = "https://source.example/Some-Owner/Store/blob/tag"
 def pack(output: Path, *options: str) -> subprocess.CompletedProcess[str]:
     """Runs the script without installed packages. `options` override the valid ones."""
     command = [
-        *(sys.executable, "-S", str(ROOT / ".ci/release_deploy.py"), str(output)),
+        *(sys.executable, "-S", str(ROOT / "tools/release/published_files.py"), str(output)),
         *(f"--version={__version__}", f"--source-url={SOURCE_URL}"),
         *("--registry=registry.example", "--repository=Some-Owner/Store", *options),
     ]

@@ -15,7 +15,7 @@ import pytest
 from elftools.elf.dynamic import DynamicSection
 from elftools.elf.elffile import ELFFile
 
-from tests.py.support.repository import import_ci_script
+from tests.py.support.repository import import_tool
 
 # The first test compiles the wheel unless the package was already built.
 pytestmark = [pytest.mark.full, pytest.mark.timeout(1200)]
@@ -182,7 +182,7 @@ def test_wheel_requires_only_system_libraries(wheel: Path) -> None:
 def test_build_tree_is_hardened(wheel: Path, repository: Path) -> None:
     build = repository / BUILD
     files = [*(build / name for name in PROGRAMS), *build.glob("bindings/_core*.so")]
-    hardening = import_ci_script(repository, "hardening")
+    hardening = import_tool(repository, "release/hardening")
     assert all(map(hardening.is_elf, files))
     assert hardening.audit(files) == []
 
@@ -191,7 +191,7 @@ def test_build_tree_is_hardened(wheel: Path, repository: Path) -> None:
 def artifacts(wheel: Path, repository: Path, tmp_path_factory: pytest.TempPathFactory) -> Path:
     """Packages the wheel like ./dev release, which fails unless all of its files are hardened."""
     directory = tmp_path_factory.mktemp("dist")
-    run(sys.executable, repository / ".ci/release.py", wheel, directory, cwd=directory)
+    run(sys.executable, repository / "tools/release/packages.py", wheel, directory, cwd=directory)
     return directory
 
 

@@ -17,7 +17,7 @@ from string import Template
 
 from hardening import audit
 
-ROOT = Path(__file__).resolve().parents[1]
+ROOT = Path(__file__).resolve().parents[2]
 DEPLOY = ROOT / "deploy"
 PROGRAMS = ("kvstore", "kv_client", "kv_proxy")
 DOCUMENTS = (

@@ -11,7 +11,7 @@ import tarfile
 import time
 from pathlib import Path
 
-DEPLOY = Path(__file__).resolve().parents[1] / "deploy"
+DEPLOY = Path(__file__).resolve().parents[2] / "deploy"
 LOCAL_IMAGE = "localhost/kvcluster"
 # Docker looks for a name on its default registry unless the first part has a dot or a port.
 REGISTRY = r"[a-z0-9-]+((\.[a-z0-9-]+)+(:[0-9]+)?|:[0-9]+)"

@@ -8,7 +8,7 @@ import sys
 from collections.abc import Iterator
 from pathlib import Path
 
-ROOT = Path(__file__).resolve().parents[1]
+ROOT = Path(__file__).resolve().parents[2]
 MAX_LINES = 500
 NO_SLEEP = "wait for a condition instead of sleeping"
 IN_VIRTUAL_TIME = ROOT / "tests/py/simulated"  # A sleep is exact there, and takes no real time.

@@ -18,7 +18,7 @@ import sys
 TIDY = "clang-tidy-19"
 # A unity file includes sources on purpose, and the compiler options are for GCC.
 FLAGS = ("--checks=-bugprone-suspicious-include", "--extra-arg=-Wno-unknown-warning-option")
-ROOT = pathlib.Path(__file__).resolve().parent.parent
+ROOT = pathlib.Path(__file__).resolve().parents[2]
 QUICK_BASE = "a6326ce5"  # version 0.7.0
 
 

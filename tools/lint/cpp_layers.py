@@ -9,7 +9,7 @@ import tomllib
 from collections.abc import Iterator
 from pathlib import Path
 
-CPP = Path(__file__).resolve().parents[1] / "cpp"
+CPP = Path(__file__).resolve().parents[2] / "cpp"
 RULES = Path(__file__).with_suffix(".toml")
 
 QUOTED_INCLUDE = re.compile(r'\s*#\s*include\s*"([^"]+)"')

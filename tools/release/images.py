@@ -12,7 +12,7 @@ from pathlib import Path
 from tests.campaigns.deployment.docker import Docker, private_docker
 from tests.harness import HarnessError
 
-ROOT = Path(__file__).resolve().parents[1]
+ROOT = Path(__file__).resolve().parents[2]
 DIST = ROOT / "dist"
 
 

@@ -1,7 +1,7 @@
 """Records a failover in `kvcluster lab` as the animation that the README shows.
 
-After `./dev test`, run `.venv/bin/python .ci/record_lab.py` on an idle machine. The frames are
-screenshots of the real lab, played at their real speed. Only the captions are added. On a busy
+After `./dev test`, run `.venv/bin/python tools/docs/record_lab.py` on an idle machine. The frames
+are screenshots of the real lab, played at their real speed. Only the captions are added. On a busy
 machine, the frames differ more, and the file can exceed the 1 MB that the README's test allows.
 """
 
@@ -20,7 +20,7 @@ from pathlib import Path
 from PIL import Image
 from playwright.sync_api import Page, expect, sync_playwright
 
-ANIMATION = Path(__file__).resolve().parents[1] / "docs/course/lab.gif"
+ANIMATION = Path(__file__).resolve().parents[2] / "docs/course/lab.gif"
 FRAME_MS = 250
 TIMEOUT_MS = 120_000
 ADD_CAPTION = """() => {
