@@ -20,9 +20,9 @@ _HEAD = """\
 
 This page compares a three-node cluster with Redis and etcd. All nodes and the load generator share
 one machine and one disk, so the ratios say more than the rates. Unless noted, Redis is one server
-with `appendfsync always`. The nodes have a peer secret, and thus use TLS between them. A result with
-parentheses is a median (minimum-maximum). Ratios are computed per round. `./dev bench` writes this
-page."""
+with `appendfsync always`. The nodes have a peer secret, and thus use TLS between them. A result
+with parentheses is a median (minimum-maximum). Ratios are computed per round. `./dev bench` writes
+this page."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,7 +57,7 @@ def _wrap(paragraph: str) -> str:
 def _record_run(file: Path, title: str, provenance: str) -> list[str]:
     """Stores how the section was measured. Returns a paragraph for each run that is on the page."""
     _, *rows = csv.reader(file.read_text().splitlines() if file.exists() else [""])
-    runs = {name: run for name, run in rows} | {title: provenance}
+    runs = dict(rows) | {title: provenance}
     TableData(("section", "run"), list(runs.items())).write_csv(file)
     if set(runs.values()) == {provenance}:
         return [provenance]
