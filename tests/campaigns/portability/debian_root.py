@@ -37,7 +37,7 @@ EOF
 cat >test_app.py <<'EOF'
 {test}
 EOF
-pytest test_app.py
+pytest test_app.py | grep 'assert 8 == 9'
 
 BROWSER=true {lab} >lab.log 2>&1 &
 wait_for() {{ timeout 300 bash -c "until $1; do sleep 0.2; done"; }}

@@ -96,9 +96,11 @@ def test_the_lab_command_serves_its_page(blocks: list[str], tmp_path: Path) -> N
             lab.communicate()
 
 
-def test_the_pytest_example_passes(blocks: list[str], sandbox: Sandbox) -> None:
+def test_the_pytest_example_finds_a_repeated_write(blocks: list[str], sandbox: Sandbox) -> None:
     (sandbox.folder / "test_app.py").write_text(block(blocks, PYTEST))
-    assert "1 passed" in sandbox.run(f'"{sys.executable}" -m pytest test_app.py')
+    output = sandbox.run(f'! "{sys.executable}" -m pytest test_app.py')
+    assert "assert 8 == 9" in output
+    assert re.search(r"Replay it: pytest .* --kv-seed=\d+", output)
 
 
 def test_the_native_binaries_serve_both_clients(blocks: list[str], sandbox: Sandbox) -> None:
