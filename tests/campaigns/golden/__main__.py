@@ -8,6 +8,7 @@ from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from tempfile import TemporaryDirectory
+from urllib.parse import urlsplit
 
 from kvcluster import LocalCluster, admin
 from kvcluster.admin.archive import restore_archive
@@ -36,6 +37,12 @@ def held_pop(cluster: LocalCluster, key: str) -> Iterator[None]:
     with held_pops(cluster, 1, f"BLPOP {key} 0"):
         yield
     wait_for_pending_pops(cluster, 1, 0)
+
+
+def write_through_proxy(cluster: LocalCluster, phase: str) -> None:
+    with connect(cluster, urlsplit(cluster.proxy().url).port) as connection:
+        for line in workload.PROXIED_WRITES:
+            run(connection, line.replace("@", phase))
 
 
 def write_checkpoint(cluster: LocalCluster) -> int:
@@ -98,11 +105,13 @@ def write_files(files: Path) -> dict[str, str]:
         with connect(cluster) as connection:
             run(connection, "; ".join(workload.SETUP))
             workload.write(connection, "checkpoint")
+        write_through_proxy(cluster, "checkpoint")
         checkpoint = write_checkpoint(cluster)
         archiver.step()
         change_members(cluster)
         with connect(cluster) as connection:
             workload.write(connection, "wal")
+            write_through_proxy(cluster, "wal")
             with held_pop(cluster, "wal:held"):
                 cluster.pause(1)
                 shutil.copytree(cluster.data_dir(1), files / "crashed")

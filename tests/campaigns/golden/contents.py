@@ -19,10 +19,10 @@ MAX_REPLY_CHARS = 200
 
 
 @contextmanager
-def connect(cluster: LocalCluster) -> Iterator[redis.Connection]:
-    """Connects to node 1. Unlike a client, the connection does not convert replies."""
+def connect(cluster: LocalCluster, port: int | None = None) -> Iterator[redis.Connection]:
+    """Connects to `port` or node 1. Unlike a client, the connection does not convert replies."""
     connection = redis.Connection(
-        host="127.0.0.1", port=cluster.port(1), protocol=2, socket_timeout=30
+        host="127.0.0.1", port=port or cluster.port(1), protocol=2, socket_timeout=30
     )
     try:
         yield connection

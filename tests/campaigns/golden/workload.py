@@ -119,7 +119,14 @@ LEVEL_3_WRITES = [
     # This is not a query, because the repr of an error depends on the version of redis-py.
     "MULTI; INCR @:once; OBJECT FREQ @:string; KV.ONCE @-error 1 EXEC",
 ]
-WRITES_BY_LEVEL = [WRITES, LEVEL_2_WRITES, LEVEL_3_WRITES]
+# The session stores the deadline that its write has set.
+EXPIRING_SESSION = f"KV.ONCE @-expiring 1 SET @:lease v EX {CENTURY_SECONDS}"
+WRITES_BY_LEVEL = [WRITES, LEVEL_2_WRITES, LEVEL_3_WRITES, [], [], [EXPIRING_SESSION]]
+# A proxy's writes carry its epoch, their position and their user.
+PROXIED_WRITES = [
+    "SET @:proxied v; MULTI; INCR @:integer; RPUSH @:list proxied; EXEC",
+    "AUTH @ password; SET @:proxied-by-user v",
+]
 
 
 def relative_expiry(call: str) -> str:
@@ -150,7 +157,14 @@ QUERIES = [
     "CONFIG GET notify-keyspace-events",
     *SESSIONS,
 ]
-QUERIES_BY_LEVEL = [QUERIES, [DECIMAL_SESSION], [READING_SESSION, "XINFO GROUPS @:gap"]]
+QUERIES_BY_LEVEL = [
+    QUERIES,
+    [DECIMAL_SESSION],
+    [READING_SESSION, "XINFO GROUPS @:gap"],
+    [],
+    [],
+    [EXPIRING_SESSION],
+]
 READ_BY_TYPE = {
     b"string": "GET {}",
     b"hash": "HGETALL {}",
