@@ -33,14 +33,16 @@ return {1, redis.call('KV.CAS', holder, 0, token)}
 """
 
 # Returns 1 if the token held the lock. It is idempotent.
+# It leaves an earlier wake-up in place, because that waiter may still be connecting.
 RELEASE = """
 local holder, lease, wakeup = unpack(KEYS)
 local token, wakeup_ttl_ms = unpack(ARGV)
 local mark = redis.call('GET', lease)
 redis.call('DEL', lease)
 if redis.call('GET', holder) ~= token then return 0 end
-redis.call('DEL', holder, wakeup)
+redis.call('DEL', holder)
 if mark == '1' then
+  redis.call('DEL', wakeup)
   redis.call('RPUSH', wakeup, '')
   redis.call('PEXPIRE', wakeup, wakeup_ttl_ms)
 end
