@@ -50,22 +50,17 @@ _DEFAULT = [name for name in BENCHMARKS if name != "footprint"]
 
 
 def _arguments() -> argparse.Namespace:
-    parser = argparse.ArgumentParser(
-        prog="./dev bench", description="Compare kvcluster with Redis and etcd on this machine."
-    )
+    """`./dev bench --help` describes the options."""
+    parser = argparse.ArgumentParser(prog="./dev bench")
     add = parser.add_argument
-    add("--only", choices=BENCHMARKS, action="append", help="run this benchmark (repeatable)")
-    add("--filter", default="", metavar="REGEX", help="select workloads and pipeline shapes")
-    add("--loopback", action="store_true", help="omit the pipelines with a delay between nodes")
-    add("--quick", action="store_true", help="only check that the benchmarks work")
-    add("--rounds", type=int, help="runs per workload and system [default: 3, or 1 with --quick]")
-    add("--directory", type=Path, default=_ROOT / "build", help="directory for temporary data")
-    add(
-        "--output",
-        type=Path,
-        help=f"directory for {PAGE_FILE} [default: docs/results, or none for a partial run]",
-    )
-    add("--no-report", action="store_true", help="print the results without writing them")
+    add("--only", choices=BENCHMARKS, action="append")
+    add("--filter", default="", metavar="REGEX")
+    add("--loopback", action="store_true")
+    add("--quick", action="store_true")
+    add("--rounds", type=int)
+    add("--directory", type=Path, default=_ROOT / "build")
+    add("--output", type=Path)
+    add("--no-report", action="store_true")
     return parser.parse_args()
 
 
