@@ -2,16 +2,14 @@
 
 import asyncio
 import gc
-import json
 import re
 import resource
 import shutil
-import signal
 import socket
 import ssl
 import subprocess
-from collections.abc import Callable, Iterator
-from contextlib import ExitStack, contextmanager
+from collections.abc import Iterator
+from contextlib import ExitStack
 from pathlib import Path
 from typing import Any
 from unittest.mock import patch
@@ -25,15 +23,14 @@ from redis.cluster import RedisCluster
 from kvcluster import Client, LocalCluster, Unavailable
 from kvcluster.asyncio import Client as AsyncClient
 from kvcluster.certificates import Authority, Certificate
-from kvcluster.native.binaries import find_binary
 from kvcluster.process.ports import ReservedPort
-from kvcluster.testing.waiting import wait_until
 from tests.harness.commands import capture
 from tests.py.support.both_clients import both_clients, maybe_await, using
 from tests.py.support.clusters import PatientCluster, StartCluster
 from tests.py.support.effort import sized
 from tests.py.support.processes import kvcluster
 from tests.py.support.timing import SHORT_ELECTION_MS
+from tests.py.support.tls_node import connect, dial, kv_client, single_node
 
 pytestmark = pytest.mark.usefixtures("no_system_cas")
 
@@ -57,84 +54,6 @@ def tls_cluster() -> Iterator[LocalCluster]:
     """Three shared nodes that require TLS and a peer secret."""
     with PatientCluster(faults=False, tls=True) as cluster:
         yield cluster
-
-
-class SingleNode:
-    """A single node with a certificate and extra flags."""
-
-    def __init__(self, directory: Path, certificate: Certificate, *flags: str | Path) -> None:
-        self.ports_file = directory / "ports.json"
-        self.log = directory / "log"
-        self._process = subprocess.Popen(
-            [
-                *(find_binary("kvstore"), "--port", "0", "--http-port", "0"),
-                *("--data-dir", directory / "data", "--log-file", self.log),
-                *("--ports-file", self.ports_file),
-                *("--tls-cert-file", certificate.file, "--tls-key-file", certificate.key, *flags),
-            ],
-            stdout=subprocess.PIPE,
-            text=True,
-        )
-        assert self._process.stdout is not None
-        assert "ready" in self._process.stdout.readline()
-        self.ports = json.loads(self.ports_file.read_text())
-
-    @property
-    def address(self) -> str:
-        return f"127.0.0.1:{self.ports['port']}"
-
-    def send_sighup(self) -> None:
-        self._process.send_signal(signal.SIGHUP)
-
-    def stop(self) -> None:
-        with self._process:
-            self._process.terminate()
-            try:
-                assert self._process.wait(30) == 0
-            finally:
-                self._process.kill()
-
-    def wait_for(self, condition: Callable[[], bool], what: str) -> None:
-        wait_until(condition, what, process=self._process, logs=[self.log])
-
-    def logged(self, text: str) -> bool:
-        return text in self.log.read_text()
-
-    def serial(self, authority: Authority) -> int:
-        """Returns the serial number of the current certificate."""
-        with dial(self.ports["port"], authority.context()) as connection:
-            peer_cert = connection.getpeercert()
-        assert peer_cert is not None
-        return int(str(peer_cert["serialNumber"]), 16)
-
-
-@contextmanager
-def single_node(
-    directory: Path, certificate: Certificate, *flags: str | Path
-) -> Iterator[SingleNode]:
-    node = SingleNode(directory, certificate, *flags)
-    try:
-        yield node
-    finally:
-        node.stop()
-
-
-@contextmanager
-def dial(port: int, context: ssl.SSLContext) -> Iterator[ssl.SSLSocket]:
-    with (
-        socket.create_connection(("127.0.0.1", port), timeout=30) as plaintext,
-        context.wrap_socket(plaintext, server_hostname="127.0.0.1") as connection,
-    ):
-        yield connection
-
-
-def connect(address: str, **options: Any) -> None:
-    with Client(address, timeout=2, **options) as client:
-        client.ping()
-
-
-def kv_client(*args: str | Path) -> subprocess.CompletedProcess[str]:
-    return capture(find_binary("kv_client"), *args, timeout=60)
 
 
 # --- Accepted clients ---
@@ -337,64 +256,6 @@ def test_client_rejects_untrusted_ca(tls_cluster: LocalCluster, authority: Autho
     assert "not signed by a trusted CA" in rejected.stderr
 
 
-@pytest.mark.parametrize(
-    ("hosts", "days", "cpp_error", "python_error"),
-    [
-        (["127.0.0.1"], -1, "has expired; renew it, such as with `kvcluster init", "expired"),
-        (["kv1.example"], 30, "is for another host", "not valid for"),
-    ],
-)
-def test_client_reports_why_certificate_is_invalid(
-    tmp_path: Path,
-    authority: Authority,
-    hosts: list[str],
-    days: int,
-    cpp_error: str,
-    python_error: str,
-) -> None:
-    with single_node(tmp_path, authority.issue("wrong", hosts=hosts, days=days)) as node:
-        port = str(node.ports["port"])
-        assert cpp_error in kv_client("--port", port, "--cacert", authority.file, "get", "k").stderr
-        with pytest.raises(Unavailable, match=python_error):
-            connect(node.address, **authority.client_options())
-        assert node.logged("expired") == node.logged("kvcluster init --renew") == (days < 0)
-        errors = kvcluster("get", "k", "--nodes", node.address, "--cacert", authority.file).stderr
-        assert ("--renew" in errors, "Check --cacert" in errors) == (days < 0, days > 0)
-
-
-def test_mutual_tls_requires_trusted_client_certificate(
-    tmp_path: Path, authority: Authority, certificate: Certificate
-) -> None:
-    trusted, other_ca = authority.issue("client"), Authority(tmp_path / "other-ca")
-    untrusted = other_ca.issue("client")
-    with single_node(tmp_path, certificate, "--tls-ca-file", authority.file) as node:
-        port = ("--port", str(node.ports["port"]), "--cacert", authority.file)
-        with Client([node.address], **authority.client_options(trusted)) as client:
-            client.put("k", "v")
-        assert (
-            kv_client(*port, "--cert", trusted.file, "--key", trusted.key, "get", "k").stdout
-            == "v\n"
-        )
-        assert "--cert and --key" in kv_client(*port, "get", "k").stderr
-        node.wait_for(lambda: node.logged("sent no certificate"), "the log message")
-        rejected = kv_client(*port, "--cert", untrusted.file, "--key", untrusted.key, "get", "k")
-        assert "rejected the client certificate" in rejected.stderr
-        with pytest.raises(Unavailable, match="certificate"):
-            connect(node.address, **authority.client_options())
-
-
-def test_optional_client_certificate_is_verified_if_present(
-    tmp_path: Path, authority: Authority, certificate: Certificate
-) -> None:
-    untrusted = Authority(tmp_path / "other-ca").issue("client")
-    flags = ("--tls-ca-file", authority.file, "--tls-auth-clients", "optional")
-    with single_node(tmp_path, certificate, *flags) as node:
-        with Client([node.address], **authority.client_options()) as client:
-            client.put("k", "v")
-        with pytest.raises(Unavailable):
-            connect(node.address, **authority.client_options(untrusted))
-
-
 @both_clients
 async def test_dead_node_does_not_hide_tls_error(
     api: Any, tls_cluster: LocalCluster, authority: Authority
@@ -430,6 +291,16 @@ async def test_new_client_loads_the_cas_only_after_a_change(
             await maybe_await(client.ping())
 
 
+def test_cacert_replaces_system_cas(
+    tls_cluster: LocalCluster, authority: Authority, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("SSL_CERT_FILE", str(tls_cluster.authority.file))
+    nodes = ",".join(tls_cluster.nodes)
+    result = kvcluster("put", "k", "v", "--nodes", nodes, "--cacert", str(authority.file))
+    assert result.returncode != 0
+    assert "CERTIFICATE_VERIFY_FAILED" in result.stderr
+
+
 # --- Peers ---
 
 
@@ -449,77 +320,3 @@ def test_client_certificate_does_not_authenticate_peer(
     cluster.wait_for_leader()
     with cluster.client() as client:
         client.put("k", "v")
-
-
-# --- Certificate renewal ---
-
-
-def test_certificate_reload_without_restart(tmp_path: Path, authority: Authority) -> None:
-    active = authority.issue("renewed")
-    with (
-        single_node(tmp_path, active) as node,
-        Client([node.address], **authority.client_options()) as client,
-    ):
-        client.put("k", "v")
-        first = node.serial(authority)
-
-        original = active.file.read_bytes()
-        active.file.write_bytes(authority.issue("other").file.read_bytes())  # Mismatches the key.
-        node.send_sighup()
-        node.wait_for(lambda: node.logged("keeping the current one"), "the log message")
-        assert node.logged("the key does not match the certificate")
-        assert node.serial(authority) == first
-
-        active.file.write_bytes(original)
-        authority.issue("renewed")
-        node.send_sighup()
-        node.wait_for(lambda: node.serial(authority) != first, "the new certificate")
-        second = node.serial(authority)
-
-        authority.issue("renewed")  # The node also reloads without SIGHUP.
-        node.wait_for(lambda: node.serial(authority) != second, "the newest certificate")
-        assert client.get("k") == b"v"  # The existing connection still works.
-
-
-@pytest.mark.parametrize(
-    ("cert", "key", "expected"),
-    [
-        ("node.pem", None, "requires both"),
-        ("missing.pem", "node.key", "missing.pem: No such file"),
-        ("node.key", "node.key", "node.key: no usable PEM certificate"),
-        ("node.pem", "node.pem", "node.pem: no PEM private key"),
-        ("node.pem", "ca.key", "ca.key: the key does not match the certificate"),
-        ("node.pem", "locked.key", "locked.key: keys with a passphrase"),
-        ("node.pem", "open.key", "chmod 600"),
-    ],
-)
-def test_invalid_certificate_fails_startup(
-    tmp_path: Path,
-    authority: Authority,
-    certificate: Certificate,
-    cert: str,
-    key: str | None,
-    expected: str,
-) -> None:
-    if key == "locked.key":
-        args = ("-aes256", "-passout", "pass:secret", "-out", authority.directory / key)
-        subprocess.run(["openssl", "pkey", "-in", certificate.key, *args], check=True)
-    if key == "open.key":
-        (authority.directory / key).write_bytes(certificate.key.read_bytes())
-        (authority.directory / key).chmod(0o666)
-    flags: list[str | Path] = ["--tls-cert-file", authority.directory / cert]
-    flags += ["--tls-key-file", authority.directory / key] if key else []
-    command = [find_binary("kvstore"), "--port", "0", "--data-dir", tmp_path / "data", *flags]
-    result = subprocess.run(command, capture_output=True, text=True, timeout=30)
-    assert (result.returncode, len(result.stderr.splitlines())) == (2, 1)
-    assert expected in result.stderr
-
-
-def test_cacert_replaces_system_cas(
-    tls_cluster: LocalCluster, authority: Authority, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setenv("SSL_CERT_FILE", str(tls_cluster.authority.file))
-    nodes = ",".join(tls_cluster.nodes)
-    result = kvcluster("put", "k", "v", "--nodes", nodes, "--cacert", str(authority.file))
-    assert result.returncode != 0
-    assert "CERTIFICATE_VERIFY_FAILED" in result.stderr
