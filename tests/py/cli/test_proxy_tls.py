@@ -242,6 +242,7 @@ def test_tls_passes_through_with_one_explanation(site: Site, reason: str) -> Non
     assert "proxy" not in [peer_of(site.connect(proxy, alice)) for _ in range(3)]
     assert proxy.metric("unprotected_connections_total") == 3
     assert proxy.log().count(reason) == 1, proxy.log()
+    assert ("`kvcluster init --renew`" in proxy.log()) == ("expired" in reason)
 
 
 def test_absolute_name_of_a_node_is_verified(site: Site) -> None:
