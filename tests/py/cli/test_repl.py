@@ -156,6 +156,8 @@ def test_misspelled_command_gets_suggestion(repl: ShellDriver) -> None:
     assert repl.run_failing("statsu").endswith("did you mean status?")
     assert repl.run_failing("INCRR k").endswith("did you mean INCR?")
     assert "did you mean" not in repl.run_failing("frobnicate k")
+    assert repl.run_failing("kv.statsu").endswith("did you mean KV.STATUS?")
+    assert repl.run_failing("EVALL f() 0 f()").endswith("did you mean EVAL?")
 
 
 def test_fault_injection_requires_local_cluster(repl: ShellDriver) -> None:

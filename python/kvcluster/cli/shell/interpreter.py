@@ -124,12 +124,12 @@ class Shell(Context):
         message = ErrorReply.from_exception(error).message
         if error.status_code in ("NOAUTH", "WRONGPASS"):
             return f"{message} (type AUTH password)"
-        if message.startswith("ERR unknown command") and message.endswith(")"):
-            return message  # The server has added its own advice.
+        sent = canonical_name(typed).lower()
+        if sent == "failover" or ("." in sent and not sent.startswith("kv.")):
+            return message  # The server names the alternative, or says that it has no modules.
         if message.startswith("ERR unknown command") and not self.router.catalog.find(typed):
             names = {name.lower(): name for name in (*self.router.catalog, *self.builtins)}
             similar = get_close_matches(typed.lower(), names, n=1)
             advice = f"did you mean {names[similar[0]]}?" if similar else "type help for a list"
             return f"ERR unknown command '{typed}'; {advice}"
-        sent = canonical_name(typed).lower()
         return message.replace(f"'{sent}' command", f"'{typed.lower()}' command")
