@@ -85,7 +85,14 @@ class ClusterMembers(ClusterFaults):
         process = self._process(node)
         what = f"waiting for node {node} to exit"
         self.wait_for(lambda: not process.running, what=what, timeout=timeout)
-        self._after_exit(node)
+        self.discard_node(node)
+
+    def discard_node(self, node: int) -> None:
+        """Kills a node that is not a member, if it still runs, and drops it from `ids`."""
+        if self._process(node).running:
+            self.kill(node)
+        else:
+            self._after_exit(node)
         self._remember_failure(node)
         self.ids.remove(node)
         self._forget(node)

@@ -11,6 +11,7 @@ from starlette.testclient import TestClient
 from kvcluster import LocalCluster
 from kvcluster.learn.lab.app import create_app
 from kvcluster.learn.lab.controller import Controller
+from kvcluster.learn.lab.roster import Roster
 from kvcluster.learn.lab.view import LOG_COLUMNS
 from kvcluster.testing import wait_until
 from tests.py.support.clusters import PatientCluster
@@ -231,6 +232,29 @@ def test_node_that_never_joined_is_shown_and_can_be_removed(
     assert [node["membership"] for node in lab.state()["nodes"]] == ["voter"] * 3 + ["joining"]
     lab.perform("remove", node=4)
     assert [node["id"] for node in lab.state()["nodes"]] == lab.cluster.running == [1, 2, 3]
+
+
+def test_removal_of_a_paused_node_waits_for_nothing(
+    lab: Lab, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    paused = lab.wait(lambda state: state["leader"], "a leader")["leader"] % 3 + 1
+    lab.perform("pause", node=paused)
+    monkeypatch.setattr(lab.cluster, "wait_for", None)  # It would block the lab's event loop.
+    lab.perform("remove", node=paused)
+    wait_until(lambda: len(lab.state()["nodes"]) == 2, "the removal")
+    assert lab.cluster.ids == lab.cluster.running == sorted({1, 2, 3} - {paused})
+
+
+def test_member_that_the_lab_has_not_seen_is_removed_from_the_cluster(
+    lab: Lab, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    lab.wait(lambda state: state["leader"], "a leader")
+    monkeypatch.setattr(Roster, "update", lambda *_: None)
+    lab.perform("add")
+    wait_until(lambda: lab.cluster.membership_changed(joined=4), "the promotion")
+    lab.perform("write", key="k", value="v")  # This also commits the promotion.
+    lab.perform("remove", node=4)
+    wait_until(lambda: lab.cluster.membership_changed(left=4), "the removal")
 
 
 def test_events_show_causes_first_and_pre_votes_once() -> None:

@@ -313,6 +313,7 @@ def test_stopped_lab_says_so(lab: LabProcess, chromium: Browser) -> None:
 def test_default_groups_follow_the_members(tmp_path: Path, chromium: Browser) -> None:
     with running_lab(tmp_path, "--nodes", "1") as lab, opened(lab, chromium) as page:
         expect(page.get_by_role("button", name="Partition")).to_be_disabled()
+        expect(page.locator("#verdict")).to_have_text("only node 1 is a member")
         for size, groups in enumerate(("1 | 2", "1 | 2 3", "1 | 2 3 4", "1 2 | 3 4 5"), 2):
             click(page, "Add node")
             expect_members(page, *"12345"[:size])
@@ -361,6 +362,16 @@ def test_keyboard_navigation(page: Page) -> None:
     expect(page.locator(f"#node-{follower}")).to_have_attribute("data-state", "paused")
     page.get_by_role("button", name=f"Resume node {follower}").press("Enter")
     expect(page.locator("#verdict")).to_have_text(CHECKSUMS_EQUAL)
+
+
+def test_held_enter_key_clicks_once(page: Page) -> None:
+    heal = page.get_by_role("button", name="Heal")
+    heal.evaluate("button => { window.clicks = 0; button.onclick = () => ++window.clicks; }")
+    heal.focus()
+    for _ in range(5):
+        page.keyboard.down("Enter")
+    page.keyboard.up("Enter")
+    assert page.evaluate("window.clicks") == 1
 
 
 def test_controls_and_graphics_have_accessible_names(page: Page) -> None:

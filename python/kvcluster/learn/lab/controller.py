@@ -9,8 +9,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Sequen
 from typing import Any
 
 from kvcluster.asyncio import Client
-from kvcluster.client.replies import NodeStatus
-from kvcluster.errors import CommandError
+from kvcluster.client.replies import NodeStatus, members
 from kvcluster.learn.lab import view
 from kvcluster.learn.lab.roster import Roster
 from kvcluster.learn.lab.tail import LogTail
@@ -148,13 +147,12 @@ class Controller:
         # The shared client may still be connected to a paused or isolated leader.
         leader = Client([self._cluster.address(self._require_leader())])
         with self._recording(f"removal of node {node} requested", f"remove {node}") as message:
-            try:
-                async with leader:
+            async with leader:
+                listed = members(await leader.execute_command("KV.MEMBER", "LIST"))
+                if node in self._roster.roles or any(member.id == node for member in listed):
                     await leader.execute_command("KV.MEMBER", "REMOVE", node)
-            except CommandError as error:
-                if node in self._roster.roles or "is not a member" not in str(error):
-                    raise
-                self._discard(node)  # It has never joined.
+                else:
+                    self._discard(node)  # It has never joined.
         return message
 
     async def _pause(self, node: int) -> str:
@@ -224,8 +222,7 @@ class Controller:
         if self._nodes.pop(node, None) is None:
             return
         self._pollers[node].cancel()
-        self._cluster.kill(node)
-        self._cluster.wait_for_removal(node)
+        self._cluster.discard_node(node)
         self._paused.discard(node)
         self._cut_links = [link for link in self._cut_links if node not in link]
         self._add_event(f"node {node} left the cluster", node, time.time())

@@ -166,11 +166,13 @@ def leader_id(nodes: Iterable[NodeView]) -> int:
 
 
 def compare_checksums(nodes: Sequence[NodeView]) -> Json:
-    """Compares the state checksums. The kind is `equal`, `lagging`, `differ` or `none`."""
+    """Compares the checksums. The kind is `equal`, `lagging`, `differ`, `single` or `none`."""
     states = {status.id: mapping(status.fields["state"]) for status in _live_statuses(nodes)}
     digests = {node: (int(s["index"]), text(s["state"])) for node, s in states.items() if s}
     if not digests:
         return {"kind": "none", "text": "no node is responding"}
+    if len(nodes) == 1:
+        return {"kind": "single", "text": f"only node {nodes[0].id} is a member"}
     if len(digests) == 1:
         return {"kind": "none", "text": f"only node {next(iter(digests))} is responding"}
     indices = {index for index, _ in digests.values()}

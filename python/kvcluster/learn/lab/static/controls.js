@@ -22,6 +22,10 @@ export function initControls() {
   document.addEventListener("click", (event) => {
     if (event.detail > 1 && event.target.matches("[type=button]")) event.stopPropagation();
   }, { capture: true });
+  // A held Enter key would repeat the click in the same way.
+  document.addEventListener("keydown", (event) => {
+    if (event.repeat && event.key === "Enter") event.preventDefault();
+  });
   onSubmit("write", (form) => {
     sendAction("write", { key: form.get("key"), value: form.get("value") });
   });
