@@ -76,6 +76,10 @@ def test_failover_cells_can_run_again(
         exec(cell, kernel)
         assert open_clusters == [*others, kernel["cluster"]]
     assert re.search(r"\d\.\d{3} node \d: became LEADER", capsys.readouterr().out)
+    exec(first, kernel)  # The variables of the later cells now describe a former cluster.
+    for cell in (steps[1], steps[2], steps[4]):
+        with pytest.raises(AssertionError, match="run the cells above it first"):
+            exec(cell, kernel)
     exec(last, kernel)
     exec(last, kernel)
     assert open_clusters == others
