@@ -42,6 +42,10 @@ class ProxyLink::Stream final : public Socket, public wire::Link::Channel {
   [[nodiscard]] bool has_hung_up() const override {
     return has_ended_ || !owner_.socket_ || owner_.socket_->has_hung_up();
   }
+  // The hang-up behind a large write reaches the proxy only after the echo.
+  [[nodiscard]] Duration acknowledge_input() override {
+    return owner_.socket_ ? owner_.socket_->acknowledge_input() : Duration::zero();
+  }
   void close_after_flush() override {
     if (std::exchange(is_closing_, true)) return;
     active_at_ = now();
@@ -71,7 +75,7 @@ class ProxyLink::Stream final : public Socket, public wire::Link::Channel {
   void set_connection(std::uint64_t id) { connection_ = id; }
   void on_echo() {
     is_held_ = false;
-    host_.find(connection_)->awaits_hang_up = has_ended_;
+    host_.find(connection_)->awaits_hang_up |= has_ended_;
     schedule();
   }
   void serve();
@@ -196,7 +200,9 @@ void ProxyLink::on_input(BytesView bytes) {
 }
 
 void ProxyLink::probe_if_delayed(Instant now) {
-  if (may_be_retransmitted(clients_.parts().view.service(), heard_at_, now)) probe();
+  if (!may_be_retransmitted(clients_.parts().view.service(), heard_at_, now)) return;
+  delayed_since_ = heard_at_;
+  probe();
 }
 
 void ProxyLink::on_open(std::uint64_t id) {
@@ -204,7 +210,10 @@ void ProxyLink::on_open(std::uint64_t id) {
   if (const auto refusal = clients_.refusal_for(remote_, source_)) return refuse(id, *refusal);
   auto socket = std::make_unique<Stream>(*this, id);
   Stream& accepted = *socket;
-  accepted.set_connection(clients_.accept(std::move(socket)));
+  const std::uint64_t connection = clients_.accept(std::move(socket));
+  accepted.set_connection(connection);
+  // The client may have connected to the proxy during the fault.
+  if (awaits_echo()) host_.find(connection)->last_input_at = delayed_since_;
 }
 
 void ProxyLink::on_output() {

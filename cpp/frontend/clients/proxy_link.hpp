@@ -61,6 +61,7 @@ class ProxyLink final : public wire::Link {
   std::vector<std::uint64_t> due_;   // the channels for poll()
   std::vector<std::uint64_t> held_;  // the channels that wait for the echo
   Instant heard_at_;
+  Instant delayed_since_{};  // heard_at_ before the latest probe
   int unused_checks_ = 0;
   bool is_reading_ = false;
   bool is_paused_ = false;

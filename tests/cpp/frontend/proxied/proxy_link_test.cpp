@@ -1,4 +1,6 @@
 // The channels of a link must behave like connections.
+#include <fmt/format.h>
+
 #include <array>
 
 #include "base/random.hpp"
@@ -198,6 +200,28 @@ TEST_F(ProxyLinkTest, DelayedInputWaitsForTheHangUpsBehindIt) {
   ASSERT_TRUE(proxy.receive(std::exchange(socket.received, {})));
   settle();
   EXPECT_EQ(call("GET k"), "b");
+}
+
+// The proxy sees such a hang-up only when it has read the whole write.
+TEST_F(ProxyLinkTest, DelayedLargeWriteWaitsForAHangUpThatFollowsTheEcho) {
+  socket.round_trip = std::chrono::milliseconds(1);
+  Channel& old = proxy.open();
+  Channel& waiting = proxy.open();
+  settle();
+  pause();
+  Channel& opened_meanwhile = proxy.open();
+  const Bytes value(2 * wire::Link::kWindowBytes, 'v');
+  for (Channel* const channel : {&old, &waiting, &opened_meanwhile})
+    channel->send(
+        fmt::format("*3\r\n$5\r\nRPUSH\r\n$1\r\nk\r\n${}\r\n{}\r\n", value.size(), value));
+  settle();
+  old.end_output();
+  opened_meanwhile.end_output();
+  settle();
+  advance(seconds(1));
+  settle();
+  EXPECT_EQ(waiting.received, ":1\r\n");
+  EXPECT_EQ(call("LLEN k"), "1");
 }
 
 TEST_F(ProxyLinkTest, ClientMaySendAndCloseAfterAnOutage) {
