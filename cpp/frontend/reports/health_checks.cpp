@@ -7,6 +7,7 @@
 #include <chrono>
 #include <vector>
 
+#include "frontend/reply/client_errors.hpp"
 #include "frontend/reports/latency_check.hpp"
 #include "frontend/reports/member_report.hpp"
 #include "frontend/reports/setting_checks.hpp"
@@ -31,13 +32,14 @@ constexpr std::chrono::hours kArchiveGapWarningTime{24};
 constexpr std::chrono::minutes kLimitHitWarningTime{10};
 
 std::optional<Problem> node_not_ready(const MetricSource& source) {
-  auto reason = not_ready_reason(source.parts.view);
+  const NodeView& view = source.parts.view;
+  auto reason = not_ready_reason(view);
   if (!reason) return std::nullopt;
   // The diagnosis already says that there is no leader.
-  if (reason->starts_with("no leader: ")) reason = source.parts.view.why();
+  if (!not_serving_error(view) && !view.service().has_leader()) reason = view.why();
   return Problem{
       fmt::format("Node {} does not serve clients ({}).", source.status.id.value(), *reason),
-      source.parts.view.leader() == kNoNode || !node::accepts_commands(source.status.phase)};
+      view.leader() == kNoNode || !node::accepts_commands(source.status.phase)};
 }
 
 bool is_leading(const MetricSource& source) {
