@@ -1,4 +1,4 @@
-"""Runs `./dev test` in a new clone, as a user without privileges."""
+"""Runs `./dev demo` and `./dev test` in a new clone, without privileges, with Debian's Python."""
 
 import os
 import subprocess
@@ -20,12 +20,13 @@ def as_ordinary_user(pattern: str | None) -> None:
         run("chown", "--recursive", "nobody:nogroup", home)
         environment = {name: os.environ[name] for name in _SETTINGS if name in os.environ}
         environment |= {"HOME": home, "USER": "nobody", "LANG": "C.UTF-8", "PATH": "/usr/bin:/bin"}
-        subprocess.run(
-            ["./dev", "test", *filter(None, [pattern])],
-            cwd=clone,
-            env=environment,
-            user="nobody",
-            group="nogroup",
-            extra_groups=[],
-            check=True,
-        )
+        for command in (["demo"], ["test", *filter(None, [pattern])]):
+            subprocess.run(
+                ["./dev", *command],
+                cwd=clone,
+                env=environment,
+                user="nobody",
+                group="nogroup",
+                extra_groups=[],
+                check=True,
+            )

@@ -17,7 +17,9 @@ build_for_demo() {
   lock
   ensure_packages "${build_packages[@]}"
   ensure_build_tools
-  local install=(install --no-build-isolation --editable '.[lab]' -C wheel.cmake=false)
+  # Debian 12's pip lacks the short option -C.
+  local install=(install --no-build-isolation --editable '.[lab]'
+    --config-settings wheel.cmake=false)
   [[ -x .venv/bin/kvcluster ]] || SKBUILD_BUILD_DIR="" pip "${install[@]}" 2>/dev/null &
   compile release build "${build_settings[@]}" kvstore
   wait

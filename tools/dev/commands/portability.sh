@@ -12,7 +12,7 @@ Options:
                      conda      the same with the newest Python of conda-forge
                      oldest     the clients, the plugin and the command line, with the lowest
                                 versions that pyproject.toml allows
-                     user       ./dev test as the user nobody
+                     user       ./dev demo and ./dev test as the user nobody
   --pattern TEXT   Run only the matching tests in the step user.
   --directory DIR  Keep the root and the packages here (default: build/portability).
 HELP
