@@ -4,10 +4,8 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import ctypes
 import os
 import socket
-import struct
 import threading
 import weakref
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Iterable, Iterator
@@ -20,11 +18,8 @@ T = TypeVar("T")
 # Takes an accepted connection and its remote address.
 _Serve: TypeAlias = Callable[[socket.socket, Address], Awaitable[None]]
 _CALL_TIMEOUT_SECONDS = 10.0
-# From <asm-generic/socket.h>.
-_SO_ATTACH_FILTER = 26
-_SO_DETACH_FILTER = 27
-# A classic BPF program whose only instruction, `ret #0`, drops the packet.
-_DROP_ALL = ctypes.create_string_buffer(struct.pack("HBBI", 0x06, 0, 0, 0))
+_IP_MINTTL = 21  # From <linux/in.h>.
+_MAX_TTL = 255
 _sockets: weakref.WeakSet[socket.socket] = weakref.WeakSet()
 
 
@@ -137,16 +132,17 @@ async def running(*work: Coroutine[Any, Any, None]) -> AsyncIterator[list[asynci
 
 @contextlib.contextmanager
 def dropping_packets(sock: socket.socket) -> Iterator[None]:
-    """Keeps the socket open during the block, and makes the kernel drop the packets for it."""
+    """Keeps the socket open during the block, and makes the kernel drop the packets for it.
+
+    No packet has the required TTL. A socket filter would need privileges on recent kernels.
+    """
     with sock.dup() as copy:
         _sockets.add(copy)
-        program = struct.pack("HP", 1, ctypes.addressof(_DROP_ALL))
-        copy.setsockopt(socket.SOL_SOCKET, _SO_ATTACH_FILTER, program)
+        copy.setsockopt(socket.IPPROTO_IP, _IP_MINTTL, _MAX_TTL)
         try:
             yield
         finally:
-            with contextlib.suppress(FileNotFoundError):  # A nested block has removed the filter.
-                copy.setsockopt(socket.SOL_SOCKET, _SO_DETACH_FILTER, 0)
+            copy.setsockopt(socket.IPPROTO_IP, _IP_MINTTL, 0)
 
 
 async def dial(target: Address) -> socket.socket:

@@ -1,7 +1,7 @@
 // A link whose retransmissions stay unanswered switches to a new connection. The kernel really
 // drops the packets, so these tests run on the real clock.
 #include <gmock/gmock.h>
-#include <linux/filter.h>
+#include <netinet/in.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -30,12 +30,11 @@ class LinkSwitch : public testing::Test {
   }
   void TearDown() override { ::close(first_connection); }
 
-  // Drops all packets of the first connection, and sends a message on it.
+  // Drops all packets of the first connection, and sends a message on it. Unlike a socket filter,
+  // an unreachable minimum TTL needs no privilege.
   void lose_packets() {
-    ::sock_filter drop = BPF_STMT(BPF_RET | BPF_K, 0);
-    const ::sock_fprog program{1, &drop};
-    ASSERT_EQ(
-        ::setsockopt(first_connection, SOL_SOCKET, SO_ATTACH_FILTER, &program, sizeof(program)), 0);
+    const int ttl = 255;
+    ASSERT_EQ(::setsockopt(first_connection, IPPROTO_IP, IP_MINTTL, &ttl, sizeof(ttl)), 0);
     ASSERT_TRUE(node1.link->send(heartbeat(1, 2, 1)));
   }
 
