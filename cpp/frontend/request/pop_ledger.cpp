@@ -18,6 +18,13 @@ bool PopLedger::add(Index index) {
   return true;
 }
 
+// A pop from before redelivery was turned off can still return.
+bool PopLedger::is_pending(Index index) const {
+  if (!pops_.contains(index) || view_.state() == nullptr) return false;
+  return is_enabled() ||
+         view_.state()->keyspace().pending_pops().counts().contains(view_.options().id);
+}
+
 void PopLedger::settle(kv::SettledPop pop, Duration delay) {
   const auto found = pops_.find(pop.index);
   if (found == pops_.end() || found->second.is_returned) return;

@@ -38,7 +38,7 @@ class PopLedger {
   }
   // Registers the pop at `index`. Returns false if it already counts as an orphan.
   [[nodiscard]] bool add(Index index);
-  [[nodiscard]] bool is_pending(Index index) const { return pops_.contains(index) && is_enabled(); }
+  [[nodiscard]] bool is_pending(Index index) const;
   // Settles a registered pop after `delay`, unless it is already being returned.
   void settle(kv::SettledPop pop, Duration delay = {});
   enum class Scope : std::uint8_t {

@@ -437,6 +437,13 @@ TEST_F(UnconfirmedPop, NextWriteRepeatsAFailedConfirmation) {
   EXPECT_EQ(jobs_after_recovery(), "[]");
 }
 
+TEST_F(UnconfirmedPop, NextWriteConfirmsItAlsoAfterRedeliveryIsTurnedOff) {
+  release();
+  EXPECT_EQ(call("CONFIG SET redeliver-pops no"), "OK");
+  EXPECT_EQ(call(worker, "SET done 1"), "OK");
+  EXPECT_TRUE(state.keyspace().pending_pops().counts().empty());
+}
+
 TEST_F(UnconfirmedPop, TimedConfirmationWaitsForARead) {
   advance(PopLedger::kConfirmDelay);
   advance(seconds(1));

@@ -218,8 +218,7 @@ TEST_F(ProxyLinkTest, DelayedLargeWriteWaitsForAHangUpThatFollowsTheEcho) {
   old.end_output();
   opened_meanwhile.end_output();
   settle();
-  advance(seconds(1));
-  settle();
+  wait(1);
   EXPECT_EQ(waiting.received, ":1\r\n");
   EXPECT_EQ(call("LLEN k"), "1");
 }
