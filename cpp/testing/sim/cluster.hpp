@@ -58,6 +58,7 @@ class Cluster final : ClusterCore {
   [[nodiscard]] std::string describe_quorum();
   [[nodiscard]] Duration unbatched_catch_up_time();
   [[nodiscard]] bool leader_outside_quorum() const;
+  void heal_leader();
   void check_pops_settled(Duration timeout);
   void check_resources_released();
   void repair_phase(Duration timeout);

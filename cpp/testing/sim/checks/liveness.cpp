@@ -204,6 +204,13 @@ bool Cluster::leader_outside_quorum() const {
   return std::ranges::find(quorum_, invariants_.newest_leader()) == quorum_.end();
 }
 
+// Lossy links or a pending disk error could depose the leader, or cut a healed node off from it.
+void Cluster::heal_leader() {
+  if (!leader_outside_quorum()) return;
+  node(invariants_.newest_leader()).disk().clear_failures();
+  for (const std::uint8_t id : quorum_) network_.heal(invariants_.newest_leader(), id);
+}
+
 // The time limits are multiples of the maximum election timeout: 20 to acknowledge a write, 40 more
 // to converge, and then 10 during which the term must not change. Each chunk of a snapshot adds a
 // round trip.
@@ -259,11 +266,7 @@ void Cluster::liveness_phase() {
     return;
   }
   std::erase_if(quorum_, [this](std::uint8_t id) { return !is_member(id) || node(id).is_dead(); });
-  // Lossy links or a pending disk error could depose the leader at any time, so heal it too.
-  if (leader_outside_quorum()) {
-    node(invariants_.newest_leader()).disk().clear_failures();
-    for (const std::uint8_t id : quorum_) network_.heal(invariants_.newest_leader(), id);
-  }
+  heal_leader();
   // A preferred leader may still take over.
   const std::uint64_t transfers_before = invariants_.transfers();
   const Instant stable_at =
@@ -332,7 +335,9 @@ void Cluster::check_pops_settled(Duration timeout) {
                                 });
   };
   const auto done = [&] { return std::ranges::all_of(quorum_, is_settled); };
-  if (done() || run_until(scheduler_.now() + 20 * timeout + std::chrono::seconds(6), done)) return;
+  if (done()) return;
+  heal_leader();  // A preferred node may have taken over meanwhile.
+  if (run_until(scheduler_.now() + 20 * timeout + std::chrono::seconds(6), done)) return;
   invariants_.report(Check::kRedelivery, 0, "pops are still pending in a healed quorum");
 }
 
