@@ -54,3 +54,9 @@ def run(*command: object, cwd: Path | None = None, stdin: str = "", timeout: flo
             f"{result.stdout[-4000:]}{result.stderr[-4000:]}"
         )
     return result.stdout
+
+
+def extract(archive: Path, target: Path, *patterns: str) -> None:
+    """Unpacks all or the matching members. Debian 12's Python lacks the filters of `tarfile`."""
+    target.mkdir(parents=True, exist_ok=True)
+    run("tar", "-xf", archive, "-C", target, "--no-same-owner", "--wildcards", *patterns)

@@ -5,12 +5,12 @@ from __future__ import annotations
 import json
 import shutil
 import sys
-import tarfile
 from collections.abc import Sequence
 from importlib.metadata import version
 from pathlib import Path
 
 from tests.harness import HarnessError
+from tests.harness.commands import extract
 from tests.harness.packages import NPM_INSTALL, go, tool
 
 # One source entry for each configured binary repository.
@@ -64,8 +64,7 @@ def fetch_python_package(
     if not source.exists():
         pip_args = ["--no-deps", "--no-binary", package, pinned(package)]
         tool(sys.executable, "-m", "pip", "download", "--dest", str(work_dir), *pip_args)
-        with tarfile.open(work_dir / f"{name}.tar.gz") as archive:
-            archive.extractall(work_dir, filter="data")
+        extract(work_dir / f"{name}.tar.gz", work_dir)
     stamp = environment / ".complete"
     if not stamp.exists():
         tool(sys.executable, "-m", "venv", "--clear", str(environment))

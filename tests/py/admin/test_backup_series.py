@@ -2,7 +2,6 @@
 
 import random
 import shutil
-import tarfile
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
@@ -12,6 +11,7 @@ import pytest
 from kvcluster import Client, LocalCluster, Unavailable, admin
 from kvcluster.admin.backup_series import list_backups, prune_backups
 from kvcluster.admin.online_backup import cluster_id
+from tests.harness.commands import extract
 from tests.py.support.clusters import StartCluster
 from tests.py.support.processes import kvcluster
 
@@ -20,9 +20,8 @@ from tests.py.support.processes import kvcluster
 def golden(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """The backups that version 0.3.0 wrote, and their key."""
     folder = tmp_path_factory.mktemp("golden")
-    with tarfile.open(Path(__file__).parents[2] / "data/golden/0.3.0/data.tar.xz") as tar:
-        files = [file for file in tar if file.name.endswith((".kvbackup", "identity.txt"))]
-        tar.extractall(folder, files, filter="data")
+    archive = Path(__file__).parents[2] / "data/golden/0.3.0/data.tar.xz"
+    extract(archive, folder, "*.kvbackup", "identity.txt")
     return folder
 
 

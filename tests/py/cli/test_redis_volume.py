@@ -135,7 +135,9 @@ def test_swap_that_would_evict_stops_with_working_advice(
     maxmemory, volume = refuse(machine, arguments)
     after = machine.run("find", "volume", "-type", "f", "!", "-name", "*.space", "-ls")
     assert sorted(after.split()) == sorted(" ".join(files).split())
-    assert machine.run("mount", "-o", f"remount,size={volume}m", "volume") == ""
+    # The current options of an ordinary user's mount name an ID that its namespace does not map.
+    remount = "mount", "--options-mode=ignore", "-o", f"remount,size={volume}m"
+    assert machine.run(*remount, "volume") == ""
     machine.start(f"{arguments} {maxmemory}")
     assert machine.cli("", "set k v\nsave\ndbsize").split() == ["OK", "OK", "2001"]
     assert info(machine, "data_bytes") < 0.9 * info(machine, "maxmemory")

@@ -111,7 +111,8 @@ def test_metadata_agrees_with_the_full_package(repository: Path) -> None:
 
 def test_wheel_is_pure_and_needs_only_redis_py(python: Path) -> None:
     installed = pip(python, "list", "--format=freeze").split()
-    assert [line.partition("==")[0] for line in installed] == ["kvcluster", "redis"]
+    of_redis_py = ["async-timeout"] if sys.version_info < (3, 11, 3) else []
+    assert [line.partition("==")[0] for line in installed] == [*of_redis_py, "kvcluster", "redis"]
     [metadata] = python.parents[1].glob("lib/*/site-packages/kvcluster-*/WHEEL")
     assert "Tag: py3-none-any" in metadata.read_text()
 

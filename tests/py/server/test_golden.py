@@ -1,7 +1,6 @@
 """This build opens its own data and that of every release. See tests/data/golden/README.md."""
 
 import json
-import tarfile
 from contextlib import ExitStack
 from dataclasses import dataclass
 from pathlib import Path
@@ -21,6 +20,7 @@ from tests.campaigns.golden.contents import (
     read_contents,
     wait_for_held_pops,
 )
+from tests.harness.commands import extract
 from tests.harness.resp import Connection, pack
 from tests.py.support.clusters import PatientCluster
 from tests.py.support.machine import Machine
@@ -59,8 +59,7 @@ class Golden:
 
 
 def unpack(folder: Path, target: Path) -> Golden:
-    with tarfile.open(folder / "data.tar.xz") as tar:
-        tar.extractall(target, filter="data")
+    extract(folder / "data.tar.xz", target)
     return Golden(target, **json.loads((folder / "expected.json").read_text()))
 
 

@@ -5,7 +5,6 @@ import shutil
 import signal
 import socket
 import subprocess
-import tarfile
 from functools import partial
 from pathlib import Path
 
@@ -14,7 +13,7 @@ import pytest
 from kvcluster.native.binaries import find_binary
 from kvcluster.process.ports import ReservedPort
 from kvcluster.testing.waiting import wait_until
-from tests.harness.commands import capture
+from tests.harness.commands import capture, extract
 from tests.harness.processes import killed_on_exit
 from tests.py.support.clusters import StartCluster
 
@@ -238,8 +237,7 @@ def test_mid_log_corruption_fails_without_truncation(
 
 def test_directory_in_old_format_is_rejected(repository: Path, tmp_path: Path) -> None:
     data = tmp_path / "old"
-    with tarfile.open(repository / "tests" / "data" / "format-2.tar.xz") as archive:
-        archive.extractall(data, filter="data")
+    extract(repository / "tests" / "data" / "format-2.tar.xz", data)
     files = [path for path in data.rglob("*") if path.is_file() and path.name != "LOCK"]
     before = [path.read_bytes() for path in files]
     result = run("kvstore", *NODE_ARGS, "--data-dir", str(data), folder=tmp_path)
