@@ -178,8 +178,12 @@ void Host::on_message(NodeId from, const replica::PeerMessage& message) {
   if (leads && std::holds_alternative<replica::ReadIndexRequest>(message))
     world_.outages.on_read_request(static_cast<std::uint8_t>(from.value()), world_.scheduler.now());
   if (leads && raft_message != nullptr && raft_message->term == term()) {
+    const bool needs_snapshot = std::ranges::any_of(
+        replica().core().status().peers,
+        [&](const raft::PeerStatus& peer) { return peer.id == from && peer.installing_snapshot; });
     world_.outages.on_message(id_, replica().core().configuration(),
-                              static_cast<std::uint8_t>(from.value()), world_.scheduler.now());
+                              static_cast<std::uint8_t>(from.value()), world_.scheduler.now(),
+                              needs_snapshot);
   }
   if (std::holds_alternative<replica::ChecksumReport>(message)) {
     world_.coverage.hit(Path::kStateHashesCompared);

@@ -56,6 +56,15 @@ TEST_F(OutagesTest, AnOldOutageExcusesNothing) {
   EXPECT_FALSE(had_outage(5, 5000));
 }
 
+TEST_F(OutagesTest, MajorityThatWaitsForASnapshotIsAnOutageButNoAbsence) {
+  for (; now_ms_ < 4000; now_ms_ += 50) {
+    outages_.on_message(1, members_, 2, at_ms(now_ms_));
+    outages_.on_message(1, members_, 3, at_ms(now_ms_), /*needs_snapshot=*/true);
+  }
+  EXPECT_TRUE(had_outage(1, 0));
+  EXPECT_FALSE(had_long_absence(1));
+}
+
 TEST_F(OutagesTest, HungDiskIsAnOutageButNoAbsence) {
   outages_.on_disk_hung(5, at_ms(0));
   run_until(300, {2, 3, 4, 5});

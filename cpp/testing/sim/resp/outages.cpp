@@ -7,12 +7,13 @@
 namespace kvcluster::sim {
 
 void Outages::on_message(std::uint8_t leader, const raft::Configuration& members,
-                         std::uint8_t member, Instant now) {
+                         std::uint8_t member, Instant now, bool needs_snapshot) {
   std::array<Instant, 8>& heard_at = nodes_[leader].heard_at;
   std::array<Instant, 8>& working_at = nodes_[leader].heard_working_at;
   for (const std::uint8_t node : {leader, member}) {
     const std::vector<Silence>& hangs = nodes_[node].disk_hangs;
     heard_at[node] = now;
+    if (node == member && needs_snapshot) continue;
     if (hangs.empty() || hangs.back().end <= now) working_at[node] = now;
   }
   const auto has_majority = [&](const std::array<Instant, 8>& times) {

@@ -32,7 +32,7 @@ class Outages {
   void on_failure(std::uint8_t node, Instant now) { nodes_[node].failures.push_back(now); }
   // Called when a leader receives a Raft message of its term from `member`.
   void on_message(std::uint8_t leader, const raft::Configuration& members, std::uint8_t member,
-                  Instant now);
+                  Instant now, bool needs_snapshot = false);
   // Called when a serving node receives any message from `member`.
   void on_heard(std::uint8_t node, const raft::Configuration& members, std::uint8_t member,
                 Instant now);
@@ -81,7 +81,7 @@ class Outages {
     Instant read_requested_at{};
     bool leads_alone = false;
     std::array<Instant, 8> heard_at{};          // from each member, while this node was the leader
-    std::array<Instant, 8> heard_working_at{};  // the same, but only while its disk did not hang
+    std::array<Instant, 8> heard_working_at{};  // the same, but only while it could store entries
     std::array<Instant, 8> heard_any_at{};      // from each member, in any role
     Instant majority_heard_at{};
     std::vector<Silence> cut_offs;
@@ -92,7 +92,8 @@ class Outages {
   };
   // This element of nodes_ is silent while no leader hears from a majority.
   static constexpr std::uint8_t kCluster = 0;
-  // This one is also silent while that majority needs a member whose disk hangs.
+  // This one is also silent while that majority needs a member whose disk hangs, or that
+  // waits for a snapshot.
   static constexpr std::uint8_t kWorkingMajority = 8;
 
   void on_contact(std::uint8_t node, Instant now);
