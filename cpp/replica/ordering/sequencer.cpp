@@ -9,7 +9,6 @@
 #include "base/mutant.hpp"
 #include "kv/codec/command_entry.hpp"
 #include "kv/codec/request_format.hpp"
-#include "replica/routing/abandoned_writes.hpp"
 
 namespace kvcluster::replica {
 
@@ -114,10 +113,7 @@ void Sequencer::on_completed(const Origin& write, Outcome outcome, Index index,
   connection.has_failed = outcome == Outcome::kNoLeader || outcome == Outcome::kUncertain;
   if (!connection.is_abandoned) {
     const auto has_hung_up = [&] { return context_.has_hung_up(write.connection); };
-    const bool holds_late_write =
-        !connection.held.empty() && !context_.is_leader() &&
-        arrived_just_after_outage(context_.service, connection.held.front());
-    connection.is_abandoned = connection.has_failed || holds_late_write
+    connection.is_abandoned = connection.has_failed
                                   ? has_hung_up()
                                   : context_.service.is_abandoned(started.started_at, has_hung_up);
   }

@@ -10,6 +10,11 @@
 namespace kvcluster::replica {
 namespace {
 
+// Such a write may have been throttled during the outage.
+bool arrived_just_after_outage(const ServiceState& service, const QueuedWrite& write) {
+  return write.origin.arrived_at <= service.outage_ended_at() + service.limits.max_contact_gap;
+}
+
 // A long request does not explain the delay of a write that has also waited for an election.
 bool is_late_since_arrival(const Context& context, const QueuedWrite& write) {
   const ServiceState& service = context.service;
@@ -30,10 +35,6 @@ bool is_late_while_waiting(const Context& context, const QueuedWrite& write) {
 }
 
 }  // namespace
-
-bool arrived_just_after_outage(const ServiceState& service, const QueuedWrite& write) {
-  return write.origin.arrived_at <= service.outage_ended_at() + service.limits.max_contact_gap;
-}
 
 void drop_abandoned_writes(const Context& context, UnroutedWrites& unrouted, WaitingWrites& waiting,
                            SentWrites& sent) {

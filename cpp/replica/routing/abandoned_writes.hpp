@@ -22,9 +22,6 @@
 
 namespace kvcluster::replica {
 
-// Such a write may have been throttled during the outage.
-[[nodiscard]] bool arrived_just_after_outage(const ServiceState& service, const QueuedWrite& write);
-
 void drop_abandoned_writes(const Context& context, UnroutedWrites& unrouted, WaitingWrites& waiting,
                            SentWrites& sent);
 

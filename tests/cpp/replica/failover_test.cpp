@@ -388,23 +388,6 @@ TEST(Failover, LostWriteIsResentOnlyWhileItsClientWaits) {
   }
 }
 
-// The frontend may have throttled these writes throughout the outage.
-TEST(Failover, HangUpDropsTheHeldWritesThatArrivedJustAfterAnOutage) {
-  ReplicaCluster cluster;
-  const auto follower = cluster.other_than(cluster.wait_for_leader());
-  cluster.isolate(follower);
-  cluster.run_ms(1000);
-  cluster.heal(follower);
-  cluster.run_ms(200);
-  const auto first = cluster.submit(follower, {"GETSET", "k", "v"});  // the window holds these back
-  auto last = first;
-  for (int i = 0; i < 100; ++i) last = cluster.submit(follower, {"GETSET", "k", "v"});
-  cluster.iterate(follower);
-  cluster.client_waits[1] = ClientWait::kHungUp;
-  EXPECT_EQ(cluster.finish(follower, first).outcome, Outcome::kReplied);
-  EXPECT_EQ(cluster.finish(follower, last).outcome, Outcome::kNoLeader);
-}
-
 TEST(Failover, HangUpDropsTheWritesBehindOneThatOutlastedAnOutage) {
   ReplicaCluster cluster;
   const auto follower = cluster.other_than(cluster.wait_for_leader());
