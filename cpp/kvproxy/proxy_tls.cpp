@@ -111,7 +111,7 @@ std::unique_ptr<net::TlsChannel> ProxyTls::dial(const std::string& client_check,
 }
 
 void ProxyTls::log_passing_through(const std::string& reason) {
-  if (logged_reasons_.insert(reason).second) log_("cannot end TLS for " + reason);
+  if (logged_reasons_.insert(reason).second) log_("cannot terminate TLS for " + reason);
 }
 
 void ProxyTls::log_client_failure(std::string reason, Instant now) {

@@ -34,7 +34,7 @@ class ProxyTls {
   [[nodiscard]] std::unique_ptr<net::FileWatcher> watch(asio::io_context& io,
                                                         std::function<void()> on_renewed);
 
-  // Returns why the proxy cannot end TLS for a node with this check, or "" if it can.
+  // Returns why the proxy cannot terminate TLS for a node with this check, or "" if it can.
   [[nodiscard]] std::string obstacle(const std::string& client_check) const;
   // Requires: obstacle() is empty.
   [[nodiscard]] std::unique_ptr<net::TlsChannel> accept(const std::string& client_check) const;

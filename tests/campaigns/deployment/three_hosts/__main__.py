@@ -213,7 +213,7 @@ def add_tls(site: Site) -> None:
             shell("docker compose up --wait redis")
         shell.wait_for(f"{cli} --tls --cacert /ca.pem hget hash 7 | grep -x 7")
         assert shell.succeeds(f"{cli} hget hash 7 | grep -x 7") == (text == optional)
-    assert "cannot end TLS" not in shell("docker compose logs redis")
+    assert "cannot terminate TLS" not in shell("docker compose logs redis")
     site.run(site.node(2), SCHEDULE_BACKUPS)
     site.node(2).wait_for("ls backups/*.kvbackup")
 
