@@ -116,7 +116,7 @@ std::optional<std::string> WriteOrder::why_forbidden(const Write& write) const {
   const bool was_readable_in_time = readable_at < hang_up_arrived_at;
   const bool was_forwarded_late = write.forwarded_at > hang_up_arrived_at;
 
-  // "After a long absence, it drops the write even if it does not [see the hang-up]."
+  // "After a long absence, the node drops the write even if it sees no hang-up."
   const Duration absence = absence_at_hang_up(write);
   if (absence > outages.absence_limit() + kOrderTolerance)
     return fmt::format("its node was away for {} ms", to_millis(absence));
@@ -144,8 +144,8 @@ std::optional<std::string> WriteOrder::why_forbidden(const Write& write) const {
   // "A fault affects only the path between the client and its node." Only the time after the
   // write's arrival counts.
   Instant delayed_from = arrived_at;
-  // "A client can also hang up just after its node has resumed and read the write", and "the fault
-  // can delay the hang-up". A delay counts from the last step before the hang-up arrived.
+  // "The hang-up has arrived over two round trips after the write." A delay therefore counts from
+  // the write's last step before the hang-up arrived.
   if (was_readable_in_time) delayed_from = std::max(readable_at, write.forwarded_in_time_at);
 
   // "The delay has another cause", or "the cluster has only one voter", which is never silent.
