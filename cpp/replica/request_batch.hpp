@@ -9,6 +9,7 @@
 
 #include "base/bytes.hpp"
 #include "base/ids.hpp"
+#include "base/time.hpp"
 
 namespace kvcluster::replica {
 
@@ -28,6 +29,7 @@ class RequestBatch {
     std::size_t offset = 0;        // start of the encoded request in buffer()
     std::size_t size = 0;
     bool is_brief = false;  // a read that fails after Options::election_wait, whatever the cause
+    Instant throttled_since = Instant::max();  // set for a write that waited to be parsed
   };
 
   // To add a request, call begin(), append to buffer() with kv::encode_request(), and then call
@@ -40,6 +42,8 @@ class RequestBatch {
   void prepend(BytesView bytes) { buffer_.insert(request_offset_, bytes); }
   // Requires: the last request is a read.
   void mark_last_brief() { items_.back().is_brief = true; }
+  // Requires: the last request is a write.
+  void mark_last_throttled(Instant since) { items_.back().throttled_since = since; }
   // Requires: the batch has at least two requests.
   void swap_last_two() { std::swap(items_.back(), items_[items_.size() - 2]); }
 

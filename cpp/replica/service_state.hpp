@@ -131,7 +131,7 @@ class ServiceState {
   //   unread in the socket                     the connection was last used    OutageHandler
   //   read, but throttled                      the throttling began            OutageHandler
   //   behind another write of its connection   that write started              Sequencer
-  //   not routed yet, or waiting for a leader  it arrived at the replica       routing/
+  //   not routed yet, or waiting for a leader  it arrived, or was throttled    routing/
   [[nodiscard]] bool is_abandoned(Instant pending_since, const auto& has_hung_up) const {
     return is_overdue(pending_since) && has_hung_up();
   }

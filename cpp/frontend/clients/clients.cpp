@@ -16,9 +16,6 @@ constexpr std::size_t kMinDrainBatch = 5;
 // Time allowed on shutdown for pops to be confirmed and pipelines to finish. Clients resend an
 // interrupted pipeline in full.
 constexpr Duration kDrainGrace = std::chrono::milliseconds(1500);
-// A client that is still there this long after an outage has not given up. A bulk load may
-// half-close its connection minutes later.
-constexpr Duration kMaxThrottledAge = std::chrono::seconds(2);
 
 }  // namespace
 
@@ -75,12 +72,7 @@ std::size_t Clients::on_input(std::uint64_t id, BytesView bytes) {
   client.socket->schedule_flush();
   outages_.on_input(client);
   const std::size_t consumed = client.flow == Flow::kBuffering ? 0 : client.connection.feed(bytes);
-  if (consumed < bytes.size()) {
-    const Instant now = view_.now();
-    client.throttled_since = std::clamp(client.throttled_since, now - kMaxThrottledAge, now);
-  } else {
-    client.throttled_since = Instant::max();
-  }
+  client.connection.set_throttled(consumed < bytes.size());
   if (client.connection.client().rdb.source && !client.connection.queue().empty())
     rdb_transfers_.add(id);
   after_progress(client);

@@ -33,8 +33,6 @@ struct ConnectedClient {
   std::uint64_t last_used = 0;  // logical time of the last input, for LRU eviction
   bool authenticated;           // as of the last after_progress()
   Flow flow = Flow::kReading;
-  // Since when some input has been waiting to be parsed.
-  Instant throttled_since = Instant::max();
   Instant last_input_at = connection.client().connected_at;
   bool awaits_hang_up = false;    // see OutageHandler::await_hang_up()
   bool resume_scheduled = false;  // input is paused until Clients::poll() resumes it

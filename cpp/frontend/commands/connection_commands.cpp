@@ -176,6 +176,7 @@ Reply run_reset(const CommandCall& call, AccessControl& access, Listeners& liste
   client.local_address = old.local_address;
   client.connected_at = old.connected_at;
   client.last_used = old.last_used;
+  client.throttled_since = old.throttled_since;
   client.library_name = old.library_name;
   client.library_version = old.library_version;
   log_in_as_default(access, client, call.queue);

@@ -39,6 +39,19 @@ std::size_t Connection::feed(BytesView input) {
   return pipeline_.feed(input);
 }
 
+void Connection::set_throttled(bool is_throttled) {
+  // A client that is still there this long after an outage has not given up. A bulk load may
+  // half-close its connection minutes later.
+  constexpr Duration kMaxAge = std::chrono::seconds(2);
+  Instant& since = client_.throttled_since;
+  if (is_throttled) {
+    const Instant now = view_.now();
+    since = std::clamp(since, now - kMaxAge, now);
+  } else {
+    since = Instant::max();
+  }
+}
+
 void Connection::on_output() {
   pops_.on_output();
   if (submitter_.loading_error()) leave_unavailable_node();

@@ -30,6 +30,8 @@ class Connection {
   // Parses and runs commands until FlowControl pauses the connection. Returns the number of bytes
   // consumed. The next input must start with the remaining bytes.
   [[nodiscard]] std::size_t feed(BytesView input);
+  // Records whether some input is left to be fed.
+  void set_throttled(bool is_throttled);
   // Turns the result of a request into the reply of its command. Ignores unknown request ids.
   void complete(replica::Completion&& completion);
   // Called after output was written or discarded.

@@ -64,7 +64,8 @@ struct ClientState {
   std::string address;  // remote host:port
   Instant connected_at;
   Instant last_used;
-  BytesView last_command = "NULL";  // "get", "client|list"
+  Instant throttled_since = Instant::max();  // since when some input has waited to be parsed
+  BytesView last_command = "NULL";           // "get", "client|list"
 
   wire::RespVersion version = wire::RespVersion::kResp2;  // HELLO
   kv::Database database = 0;                              // SELECT

@@ -56,7 +56,8 @@ void Replica::submit(Instant now, RequestBatch& batch) {
                         self.context.leader_deadline(),
                         Slice(owner, all.substr(stamp, kStampBytes + item.size)),
                         owner->data() + stamp,
-                        item.has_short_reply};
+                        item.has_short_reply,
+                        item.throttled_since};
       if (self.sequencer.add_write(write)) self.unrouted.add(std::move(write));
     }
   }

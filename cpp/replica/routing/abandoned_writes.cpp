@@ -10,7 +10,7 @@
 namespace kvcluster::replica {
 namespace {
 
-// Such a write may have been throttled during the outage.
+// Such a write may have been unread in its socket during the outage.
 bool arrived_just_after_outage(const ServiceState& service, const QueuedWrite& write) {
   return write.origin.arrived_at <= service.outage_ended_at() + service.limits.max_contact_gap;
 }
@@ -50,8 +50,9 @@ void drop_abandoned_writes(const Context& context, UnroutedWrites& unrouted, Wai
     };
     if (!write.origin.is_local()) return false;
     const bool follows_delayed_write = hang_ups.contains(connection);
+    const Instant pending_since = std::min(write.origin.arrived_at, write.throttled_since);
     if (!((is_late || follows_delayed_write) && has_hung_up()) &&
-        !context.service.is_abandoned(write.origin.arrived_at, has_hung_up))
+        !context.service.is_abandoned(pending_since, has_hung_up))
       return false;
     context.outbox.report_outcome(write.origin, Outcome::kNoLeader);
     return has_dropped = true;

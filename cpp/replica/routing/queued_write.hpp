@@ -42,6 +42,7 @@ struct QueuedWrite {
   Slice payload{};
   char* stamp = nullptr;
   bool has_short_reply = false;               // see kv::RequestInfo
+  Instant throttled_since = Instant::max();   // see RequestBatch::Item
   std::optional<std::uint64_t> max_growth{};  // see kv::max_direct_growth()
   bool needs_dry_run = false;
   bool is_tagged = false;  // a forwarded write that this node can recognize in its log

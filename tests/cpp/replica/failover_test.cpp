@@ -388,6 +388,29 @@ TEST(Failover, LostWriteIsResentOnlyWhileItsClientWaits) {
   }
 }
 
+// Only the writes whose input waited through the outage are dropped, however late they are parsed.
+TEST(Failover, HangUpDropsTheHeldWritesThatWereThrottledInAnOutage) {
+  for (const bool was_throttled : {false, true}) {
+    ReplicaCluster cluster;
+    const auto follower = cluster.other_than(cluster.wait_for_leader());
+    cluster.isolate(follower);
+    const Instant isolated_at = cluster.now();
+    cluster.run_ms(1000);
+    cluster.heal(follower);
+    cluster.run_ms(200);
+    std::vector<std::uint64_t> writes;
+    for (int i = 0; i < 100; ++i) {  // the window holds most of them back
+      writes.push_back(cluster.submit(follower, {"GETSET", "k", "v"}));
+      if (was_throttled) cluster.mark_last_throttled(follower, isolated_at);
+    }
+    cluster.iterate(follower);
+    cluster.client_waits[1] = ClientWait::kHungUp;
+    EXPECT_EQ(cluster.finish(follower, writes.front()).outcome, Outcome::kReplied);
+    EXPECT_EQ(cluster.finish(follower, writes.back()).outcome,
+              was_throttled ? Outcome::kNoLeader : Outcome::kReplied);
+  }
+}
+
 TEST(Failover, HangUpDropsTheWritesBehindOneThatOutlastedAnOutage) {
   ReplicaCluster cluster;
   const auto follower = cluster.other_than(cluster.wait_for_leader());

@@ -128,6 +128,9 @@ class ReplicaCluster {
     return last_request_;
   }
   void mark_last_brief(std::uint64_t node) { nodes_.at(node).batch.mark_last_brief(); }
+  void mark_last_throttled(std::uint64_t node, Instant since) {
+    nodes_.at(node).batch.mark_last_throttled(since);
+  }
   // Submits a command and runs until it completes.
   Completion call(std::uint64_t node, const std::vector<std::string>& command) {
     const std::uint64_t id = submit(node, command);
