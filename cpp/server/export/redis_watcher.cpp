@@ -54,6 +54,7 @@ std::unique_ptr<net::FileWatcher> watch_redis_files(
     std::function<void(const std::string& path, bool is_stale)> on_change) {
   const std::map<std::string, std::uintmax_t> loaded = loaded_sizes(dump);
   std::vector<std::string> paths;
+  paths.reserve(loaded.size() + 2);
   for (const auto& [path, size] : loaded) paths.push_back(path);
   if (!dump.path.empty()) paths.push_back(dump.path);
   if (!dump.link.empty()) paths.push_back(dump.link.parent_path());
