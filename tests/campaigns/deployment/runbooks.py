@@ -28,6 +28,9 @@ class Deployment:
     def restore(self) -> str:
         return self._block(BACKUP, "Start the new cluster", 2)
 
+    def install_recovered(self) -> str:
+        return self._block(BACKUP, "Start the new cluster", 2, variant=2)
+
     def remove_other_data(self) -> str:
         return self._block(BACKUP, "Start the new cluster", 3, self.removal)
 

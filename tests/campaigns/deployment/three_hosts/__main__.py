@@ -4,79 +4,27 @@ The systemd campaign runs the guide's section on systemd.
 """
 
 import re
-import shutil
 import tempfile
 import time
-from collections.abc import Sequence
 from pathlib import Path
 
 from tests.campaigns.deployment.artifacts import IMAGE, argument_parser, find_artifact
-from tests.campaigns.deployment.redis_image.project import CLI, EXAMPLE, PASSWORD, WRITES
-from tests.campaigns.deployment.runbooks import BACKUP, THREE_HOSTS
-from tests.campaigns.deployment.terminal import Terminal
-from tests.campaigns.deployment.three_hosts.application import Application
-from tests.campaigns.deployment.three_hosts.network import Network, address, name, new_network
+from tests.campaigns.deployment.redis_image.project import CLI, PASSWORD, WRITES
+from tests.campaigns.deployment.runbooks import THREE_HOSTS
+from tests.campaigns.deployment.three_hosts.network import address, name, new_network
+from tests.campaigns.deployment.three_hosts.restores import (
+    SCHEDULE_BACKUPS,
+    back_up_and_restore,
+    recover_from_one_survivor,
+    restore_to_a_time,
+)
+from tests.campaigns.deployment.three_hosts.site import GROW, Site
 from tests.harness.guide import Guide
 
-GROW, LEAVE = "Grow to three hosts", "If the first host is not one of the three"
+LEAVE = "If the first host is not one of the three"
 TLS = "Add TLS"
-SCHEDULE_BACKUPS = Guide(BACKUP).block("Schedule backups", 0)
 RESTART = THREE_HOSTS.restart("node")
-OUTAGE_SECONDS_MAX = 10
 ADMIN = "docker compose exec node kvcluster"
-
-
-class Site:
-    def __init__(self, network: Network, guide: Guide, members: Sequence[int]) -> None:
-        self.network, self.guide, self.members = network, guide, list(members)
-        self.application = Application(self.directory(1, "app"))
-        self.secret = self.follow(self.application.shell, GROW, 1)
-
-    def directory(self, host: int, path: str) -> Terminal:
-        home = self.network.hosts[host]
-        (home.directory / path).mkdir(exist_ok=True)
-        return Terminal(home.docker, home.directory / path)
-
-    def node(self, node: int) -> Terminal:
-        return self.directory(self.network.host_of[node], "kvcluster")
-
-    def follow(self, shell: Terminal, section: str, step: int = 0, variant: int = 0) -> str:
-        return self.run(shell, self.guide.block(section, step, variant))
-
-    def run(self, shell: Terminal, commands: str) -> str:
-        output = shell(f"HOME=$(dirname $PWD)\n{commands}")
-        print(output)
-        return output
-
-    def save_files(self, node: int) -> None:
-        """Keeps the guide's values for node 1, and its command for all nodes."""
-        text = self.guide.block(GROW, 2)
-        values = {
-            "REDIS_PASSWORD": PASSWORD,
-            "PEER_SECRET": self.secret,
-            "PEERS": ",".join(f"{n}@{name(n)}:9001" for n in self.members if n != node),
-        }
-        if node != 1:
-            values |= {"ID": str(node), "DNS_NAME": name(node), "VOLUME": "kvcluster"}
-            values["PRIVATE_IP"] = address(self.network.host_of[node])
-        for variable, value in values.items():
-            text, count = re.subn(f"(?m)^{variable}=.*", f"{variable}={value}", text)
-            assert count == 1, variable
-        directory = self.node(node).directory
-        (directory / ".env").write_text(f"{text}\n")
-        shutil.copy(EXAMPLE / "three-hosts.yaml", directory / "compose.yaml")
-
-    def wait_until_healthy(self, node: int) -> None:
-        lines = self.follow(self.node(node), GROW, 5).splitlines()
-        assert set(self.guide.block(GROW, 5, 1).splitlines()) <= {*lines, "..."}
-        assert len([line for line in lines if ".example.com:9001" in line]) == len(self.members)
-        self.application.wait_for_writes()
-
-    def check_outage(self, start: float, end: float) -> None:
-        """Checks that each client works again soon after a fault that lasted until `end`."""
-        for client, reply in self.application.wait_for_writes(since=end).items():
-            print(f"The client {client} works again after {reply - start:.1f} s")
-            assert reply - end < OUTAGE_SECONDS_MAX
 
 
 def start_one_node(site: Site) -> None:
@@ -162,24 +110,6 @@ def leader_dies_and_is_replaced(site: Site) -> None:
     site.application.finish_jobs()
 
 
-def back_up_and_restore(site: Site) -> None:
-    first, *others = (site.node(node) for node in reversed(site.members))
-    start = time.monotonic()
-    site.run(first, SCHEDULE_BACKUPS)
-    first.wait_for("cp backups/*.kvbackup saved.kvbackup")
-    site.application.redis_cli("set discarded yes")
-    for shell in (first, *others):
-        site.run(shell, THREE_HOSTS.stop())
-    site.run(first, THREE_HOSTS.restore())
-    for shell in others:
-        site.run(shell, THREE_HOSTS.remove_other_data())
-    for shell in (first, *others):
-        site.run(shell, THREE_HOSTS.start())
-    site.wait_until_healthy(1)
-    assert site.application.redis_cli("exists discarded") == "0"
-    site.application.check_writes(before=start)
-
-
 def remove_first_node(site: Site) -> None:
     site.follow(site.node(2), LEAVE, 1)
     site.node(1)("docker compose down")
@@ -227,6 +157,8 @@ RUNS = {
         follower_dies_and_returns,
         leader_dies_and_is_replaced,
         back_up_and_restore,
+        restore_to_a_time,
+        recover_from_one_survivor,
     ),
     (1, 2, 3, 4): (start_one_node, grow, remove_first_node, add_tls),
 }

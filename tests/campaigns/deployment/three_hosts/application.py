@@ -38,6 +38,7 @@ class Application:
 
     def __init__(self, shell: Terminal) -> None:
         self.shell = shell
+        self._checked_since = 0.0
         self._project = yaml.safe_load((EXAMPLE / ONE_NODE).read_text()) | {"name": "app"}
         self._project["services"] |= {
             "app": CLIENT | {"command": "python -u /test/three_hosts/writer.py"},
@@ -84,9 +85,14 @@ class Application:
         status = self.redis_cli("kv.status").splitlines()
         return int(status[status.index("id") + 1])
 
+    def forget_writes(self) -> None:
+        """Excludes the writes so far from later checks, because a restore has discarded some."""
+        self._checked_since = time.monotonic()
+
     def check_writes(self, before: float = float("inf")) -> int:
         """Checks that every acknowledged write is stored. Returns the number of repetitions."""
-        writes = [write for write in self.writes() if write.acknowledged < before]
+        since = self._checked_since
+        writes = [w for w in self.writes() if since < w.called and w.acknowledged < before]
         values = {name: self.redis_cli(f"lrange {name} 0 -1") for name in LISTS}
         values["sessions"] = self.redis_cli("keys 'session:*'").replace("session:", "")
         repetitions = 0
