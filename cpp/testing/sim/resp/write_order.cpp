@@ -90,7 +90,9 @@ Duration WriteOrder::absence_at_hang_up(const Write& write) const {
     return absence.node == write.stream->host().id() && absence.begin <= write.abandoned_at &&
            write.abandoned_at <= absence.end;
   });
-  return found == absences_.end() ? Duration{} : found->served;
+  if (found == absences_.end()) return {};
+  // "A write that has reached the leader is not dropped either."
+  return write.reached_leader_at < found->begin ? Duration{} : found->served;
 }
 
 Duration WriteOrder::longest_delay(const Write& write, Instant begin, Instant until) const {

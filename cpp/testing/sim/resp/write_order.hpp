@@ -67,7 +67,8 @@ class WriteOrder {
   [[nodiscard]] std::vector<Write*> writes_in(const replica::PeerMessage& message);
   // Returns true if the node led at any time from `begin` to `end`.
   [[nodiscard]] bool has_led(std::uint8_t node, Instant begin, Instant end) const;
-  // Returns the served time of the absence in which the client gave up, or zero.
+  // Returns the served time of the absence in which the client gave up. Returns zero if there was
+  // none, or if the write had reached the leader before it.
   [[nodiscard]] Duration absence_at_hang_up(const Write& write) const;
   // Returns the longest time from `begin` to `until` in which one outage delayed the write.
   // Outages that began after the client gave up do not count.
