@@ -143,7 +143,8 @@ void OutageHandler::on_input(ConnectedClient& client) {
   const bool has_waited =
       !client.connection.client().is_paused() && std::exchange(client.awaits_hang_up, false);
   if ((has_waited && client.socket->has_hung_up()) ||
-      has_abandoned_input(view_, client, client.connection.client().throttled_since))
+      has_abandoned_input(view_, client,
+                          client.connection.client().input_pending_since(view_.now())))
     return client.connection.close(CloseReason::kHangUpInOutage);
   await_hang_up(client);
 }

@@ -40,16 +40,8 @@ std::size_t Connection::feed(BytesView input) {
 }
 
 void Connection::set_throttled(bool is_throttled) {
-  // A client that is still there this long after an outage has not given up. A bulk load may
-  // half-close its connection minutes later.
-  constexpr Duration kMaxAge = std::chrono::seconds(2);
   Instant& since = client_.throttled_since;
-  if (is_throttled) {
-    const Instant now = view_.now();
-    since = std::clamp(since, now - kMaxAge, now);
-  } else {
-    since = Instant::max();
-  }
+  since = is_throttled ? std::min(since, view_.now()) : Instant::max();
 }
 
 void Connection::on_output() {

@@ -102,7 +102,7 @@ void RequestSubmitter::commit(std::uint64_t id, Mode mode, bool has_short_reply)
   batch_.commit(id, client_.id, mode, mode == Mode::kLocalRead ? client_.min_index : Index{},
                 has_short_reply);
   if (mode != Mode::kWrite) return;
-  batch_.mark_last_throttled(client_.throttled_since);
+  batch_.mark_last_throttled(client_.input_pending_since(client_.last_used));
   if (stream_ != nullptr) stream_->on_write();
   pops_.on_write();
 }

@@ -55,6 +55,11 @@ struct ClientState {
   [[nodiscard]] bool is_paused() const { return paused_until != Instant{}; }
   // Returns true if the client takes this node for a single Redis.
   [[nodiscard]] bool is_plain_redis() const { return !understands_kv_errors && !chooses_node; }
+  // The time from which an outage counts as a delay of throttled input. A client that is still
+  // there two seconds after an outage has not given up. A bulk load may half-close minutes later.
+  [[nodiscard]] Instant input_pending_since(Instant now) const {
+    return std::max(throttled_since, now - std::chrono::seconds(2));
+  }
   // Describes a limit that this connection has hit.
   [[nodiscard]] LimitHit hit(LimitKind limit, BytesView detail, BytesView command = {}) const {
     return {limit, detail, address, authenticated ? BytesView(user) : BytesView(), command};

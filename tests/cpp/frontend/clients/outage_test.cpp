@@ -146,6 +146,23 @@ TEST_F(Outage, ThrottledInputIsDroppedOnlyInAnOutage) {
   }
 }
 
+// As with `producer | nc -N`, whose output may pause in the middle of a command.
+TEST_F(Outage, ClientThatHasOutlastedAnOutageMayHangUp) {
+  view.service_state = replica::ServiceState({}, view.time);
+  TestClient& client = connect();
+  client.input = "*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$1";
+  client.is_input_due = true;
+  for (int i = 0; i < 40; ++i) {
+    view.has_contact = i >= 9;
+    advance(milliseconds(100));
+    view.service_state.check(view.time);
+  }
+  send(client, "\r\nv\r");
+  client.has_hung_up = true;
+  advance(milliseconds(200));
+  EXPECT_EQ(call("GET k"), "v");
+}
+
 TEST_F(Outage, IdleConnectionInTheAcceptQueueIsClosedAfterALongAbsence) {
   be_away();
   run();
