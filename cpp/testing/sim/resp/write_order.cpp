@@ -91,8 +91,12 @@ Duration WriteOrder::absence_at_hang_up(const Write& write) const {
            write.abandoned_at <= absence.end;
   });
   if (found == absences_.end()) return {};
-  // "A write that has reached the leader is not dropped either."
-  return write.reached_leader_at < found->begin ? Duration{} : found->served;
+  // "A write that has reached the leader is not dropped either." That leader may have lost it,
+  // though, and its own node may have proposed it after winning an election.
+  const Instant timed_out_at = found->end + world_.profile.replica.request_timeout;
+  const bool is_exempt =
+      write.reached_leader_at < found->begin && !has_led(found->node, found->begin, timed_out_at);
+  return is_exempt ? Duration{} : found->served;
 }
 
 Duration WriteOrder::longest_delay(const Write& write, Instant begin, Instant until) const {
