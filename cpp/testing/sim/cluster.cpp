@@ -20,6 +20,7 @@ Cluster::Cluster(const SimulationOptions& options)
       active_(faults_.size(), false),
       crash_random_(random_stream(options.seed, Stream::kFaults, 2)) {
   std::vector<Host*> hosts;
+  hosts.reserve(nodes_.size());
   for (const auto& host : nodes_) hosts.push_back(host.get());
   clients_.attach(std::move(hosts));
 }
