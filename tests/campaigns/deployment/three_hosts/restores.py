@@ -48,9 +48,10 @@ def restore_to_a_time(site: Site) -> None:
 
     site.application.redis_cli("set kept yes")
     kept_at = time.monotonic()
-    time.sleep(1)  # The restore point needs a margin for the precision of the archive's times.
+    # A second of writes on each side of the restore point allows for the archive's precision.
+    site.application.wait_for_writes(since=kept_at + 1)
     point = datetime.now(UTC).isoformat()
-    time.sleep(1)
+    site.application.wait_for_writes(since=time.monotonic() + 1)
     site.application.redis_cli("del kept")
     shell("docker compose stop archive")
     _start_new_cluster(site, page.block(POINT_IN_TIME, 3, 1).replace("2026-12-01T14:03:00Z", point))
