@@ -170,7 +170,7 @@ void ClientsTest::run() {
     replica::RequestBatch& batch = clients.batch();
     for (const auto& item : batch.items()) {
       held.push_back({item.id, item.mode == replica::RequestBatch::Mode::kWrite,
-                      batch.buffer().substr(item.offset, item.size)});
+                      batch.buffer().substr(item.offset, item.size), item.throttled_since});
     }
     batch.clear();
     clients.begin_replies();

@@ -47,6 +47,7 @@ class ClientsTest : public ::testing::Test, node::EventLog, kv::ChangeObserver {
     std::uint64_t id = 0;
     bool is_write = false;
     Bytes encoded;
+    Instant throttled_since;
   };
   struct View final : FakeNodeView {
     [[nodiscard]] WallMillis wall() const override;

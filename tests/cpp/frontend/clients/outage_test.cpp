@@ -146,6 +146,19 @@ TEST_F(Outage, ThrottledInputIsDroppedOnlyInAnOutage) {
   }
 }
 
+TEST_F(Outage, WriteCountsAtMostTwoSecondsOfThrottling) {
+  for (const int wait_ms : {1000, 5000}) {
+    connect_with(fmt::format("DEL k; WAIT 9 {}; SET k v", wait_ms));
+    holds_requests = true;
+    advance(milliseconds(wait_ms));
+    release_one();  // the last poll of WAIT
+    run();
+    ASSERT_TRUE(held.size() == 1 && held.front().is_write);
+    EXPECT_EQ(view.time - held.front().throttled_since, milliseconds(std::min(wait_ms, 2000)));
+    release();
+  }
+}
+
 // As with `producer | nc -N`, whose output may pause in the middle of a command.
 TEST_F(Outage, ClientThatHasOutlastedAnOutageMayHangUp) {
   view.service_state = replica::ServiceState({}, view.time);
