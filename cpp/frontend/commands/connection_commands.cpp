@@ -20,9 +20,23 @@ namespace {
 using kv::Reply;
 
 constexpr const char* kWrongPass = "WRONGPASS invalid username-password pair or user is disabled.";
+constexpr const char* kNoPasswordNeeded =
+    "ERR AUTH <password> called without any password configured for the default user. Are you sure "
+    "your configuration is correct?";
 // Throttles password guessing. After a failed attempt, the connection's input is paused, and it
 // counts toward the connection limit for the whole pause even if the client disconnects.
 constexpr auto kWrongPasswordPause = std::chrono::seconds(1);
+
+// Refuses a login for good only if this node is sure to have the current users. Such a node has
+// caught up before the command ran. Any other may lack a user or a password, or all of them.
+Reply refuse_login(const CommandCall& call, const char* final_error) {
+  if (call.view.leader() != kNoNode && accepts_commands(call.view.phase()))
+    return Reply::error(final_error);
+  // The client is unknown, so the error does not include NodeView::why().
+  return Reply::error(
+      "LOADING this node cannot check the user and password now. Until it has a leader, it accepts "
+      "only the default user with the node's own password.");
+}
 
 // Returns a reply if the login fails, or waits for CatchUp.
 std::optional<Reply> authenticate(const CommandCall& call, BytesView user, BytesView password,
@@ -48,7 +62,7 @@ std::optional<Reply> authenticate(const CommandCall& call, BytesView user, Bytes
                   .object = Bytes(call.args[0].substr(0, kMaxNameBytes)),
                   .user = Bytes(user.substr(0, kMaxNameBytes))},
                  call.client.id);
-  return Reply::error(kWrongPass);
+  return refuse_login(call, kWrongPass);
 }
 
 // Clients enable features by server name and version. INFO has kvcluster's own version.
@@ -76,11 +90,8 @@ namespace {
 Reply run_auth(const CommandCall& call, AccessControl& access, AccessLog& access_log) {
   if (call.args.size() > 3) return Reply::error("ERR syntax error");
   const bool has_name = call.args.size() == 3;
-  if (!has_name && access.find(kv::kDefaultUser)->any_password) {
-    return Reply::error(
-        "ERR AUTH <password> called without any password configured for the default user. Are you "
-        "sure your configuration is correct?");
-  }
+  if (!has_name && access.find(kv::kDefaultUser)->any_password)
+    return refuse_login(call, kNoPasswordNeeded);
   const BytesView user = has_name ? call.args[1] : BytesView("default");
   return authenticate(call, user, call.args.back(), access, access_log).value_or(Reply::ok());
 }

@@ -2,6 +2,7 @@
 
 import asyncio
 import re
+import sys
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
@@ -217,6 +218,22 @@ def test_users_survive_failover_disk_loss_and_restart(
         with redis.Redis(port=cluster.port(node)) as anonymous:
             cluster.wait_for(lambda: read_error(anonymous), what="the leader")
             assert read_error(anonymous) == "NoPermissionError"
+
+
+def test_empty_node_calls_no_password_wrong(start_cluster: StartCluster, tmp_path: Path) -> None:
+    cluster = start_cluster(faults=False, options={"replace-lost-disk-seconds": 3600})
+    set_user(cluster, "app", APP_RULES)
+    cluster.kill(1)
+    cluster.data_dir(1).rename(cluster.directory / "lost")
+    cluster.wait_for_leader()
+    cluster.restart(1)
+    (tmp_path / "password").write_text("secret")
+    login = ["--nodes", ",".join(cluster.nodes), "--user", "app"]
+    login += ["--password-file", str(tmp_path / "password")]
+    result = run_tool(sys.executable, "-m", "kvcluster", "put", "app:k", "v", *login)
+    assert result.returncode == 0, result.stderr
+    with pytest.raises(redis.ConnectionError, match="closed"), logged_in(cluster, 1) as client:
+        client.ping()
 
 
 def read_error(client: "redis.Redis") -> str | None:

@@ -60,7 +60,7 @@ TEST_F(RetiredPassword, NothingIsWrittenIfTheUserDoesNotHaveIt) {
 TEST_F(RetiredPassword, IsRefusedWithoutLeaderUntilItIsConfiguredAgain) {
   view.set_leader(0);
   configure("new");
-  EXPECT_TRUE(call("AUTH old").starts_with("-WRONGPASS"));
+  EXPECT_THAT(call("KV.HELLO;AUTH old"), ::testing::StartsWith("OK -LOADING this node cannot"));
   EXPECT_EQ(saved, hashes_of({"old", "new"}));
   configure("old");
   view.set_leader(1);

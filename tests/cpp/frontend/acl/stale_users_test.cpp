@@ -408,6 +408,24 @@ TEST_F(StaleUsers, BootstrappingNodeAuthenticatesLocally) {
   EXPECT_TRUE(requests().empty());
 }
 
+// The cluster may have a user or a password that this node has not received.
+TEST_F(StaleUsers, NodeThatCannotCatchUpCallsNoPasswordWrong) {
+  EXPECT_EQ(call({"KV.HELLO"}), "+OK\r\n");
+  view.set_leader(0);
+  EXPECT_TRUE(fail_catch_up({"AUTH", "secret"}).starts_with("-LOADING "));
+  for (const auto phase :
+       {node::Phase::kServing, node::Phase::kBootstrapping, node::Phase::kRepairing}) {
+    view.node_status.phase = phase;
+    view.set_leader(phase == node::Phase::kServing ? 0 : 2);
+    for (const Argv& login : {Argv{"AUTH", "bob", "x"}, Argv{"HELLO", "3", "AUTH", "bob", "x"}}) {
+      const Bytes error = call(login);
+      EXPECT_TRUE(error.starts_with("-LOADING this node cannot check the user")) << error;
+      EXPECT_TRUE(connection().client().is_paused()) << "guessing stays slow";
+      connection().on_pause_end();
+    }
+  }
+}
+
 TEST_F(StaleUsers, AnonymousLoginEndsIfPasswordWasSetBeforeItsFirstRequest) {
   const Bytes replies = execute_before_change("SET k v\r\n", "default", {password_rule});
   EXPECT_TRUE(replies.starts_with("-NOPERM ")) << replies;
