@@ -80,9 +80,9 @@ class Surveyor:
         seeds = [*self._probe_all(self.addresses), *self.stopped]
         view = _newest(seeds)
         if view is None:
-            for seed in seeds:
-                if isinstance(seed.error, CommandError):
-                    raise seed.error
+            if errors := [seed.error for seed in seeds if isinstance(seed.error, CommandError)]:
+                # A node without a leader cannot tell that a password is wrong, but another may.
+                raise max(errors, key=lambda error: isinstance(error, AuthenticationError))
             return Survey(seeds)
         if len({_cluster_id(seed.status) for seed in seeds} - {""}) > 1:
             raise ValueError(f"{', '.join(self.addresses)} do not all belong to the same cluster")

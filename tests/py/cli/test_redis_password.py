@@ -102,9 +102,9 @@ def test_removal_survives_a_crash_without_quorum(machine: Machine) -> None:
     for process in nodes:
         process.kill()
         process.wait()
-    for password, reply in (("second", "OK"), ("third", "WRONGPASS")):
+    for password, reply in (("second", "OK"), ("third", "LOADING this node cannot check")):
         process = start_member(machine, 1, password)
-        assert machine.cli("-p 7001 auth second").startswith(reply)
+        assert machine.cli("-p 7001", "kv.hello\nauth second\n").startswith(f"OK\n{reply}")
         process.kill()
         process.wait()
     for node in NODES:

@@ -222,18 +222,22 @@ def test_users_survive_failover_disk_loss_and_restart(
 
 def test_empty_node_calls_no_password_wrong(start_cluster: StartCluster, tmp_path: Path) -> None:
     cluster = start_cluster(faults=False, options={"replace-lost-disk-seconds": 3600})
-    set_user(cluster, "app", APP_RULES)
+    set_user(cluster, "app", ["on", ">secret", "~*", "+@all"])
     cluster.kill(1)
     cluster.data_dir(1).rename(cluster.directory / "lost")
     cluster.wait_for_leader()
     cluster.restart(1)
-    (tmp_path / "password").write_text("secret")
-    login = ["--nodes", ",".join(cluster.nodes), "--user", "app"]
-    login += ["--password-file", str(tmp_path / "password")]
-    result = run_tool(sys.executable, "-m", "kvcluster", "put", "app:k", "v", *login)
-    assert result.returncode == 0, result.stderr
     with pytest.raises(redis.ConnectionError, match="closed"), logged_in(cluster, 1) as client:
         client.ping()
+
+    def errors_of(*command: str, password: str) -> str:
+        (file := tmp_path / "password").write_text(password)
+        login = "--nodes", ",".join(cluster.nodes), "--user", "app", "--password-file", str(file)
+        result = run_tool(sys.executable, "-m", "kvcluster", *command, *login)
+        return f"{result.returncode} {result.stderr}" if result.returncode else ""
+
+    assert errors_of("backup", f"{tmp_path}/backups/", password="secret") == ""
+    assert "wrong user or password" in errors_of("status", password="mistyped")
 
 
 def read_error(client: "redis.Redis") -> str | None:
