@@ -27,11 +27,20 @@ constexpr const char* kNoPasswordNeeded =
 // counts toward the connection limit for the whole pause even if the client disconnects.
 constexpr auto kWrongPasswordPause = std::chrono::seconds(1);
 
-// Refuses a login for good only if this node is sure to have the current users. Such a node has
-// caught up before the command ran. Any other may lack a user or a password, or all of them.
+// Such a node has caught up before a login runs. Any other may lack a user or a password.
+bool has_current_users(const NodeView& view) {
+  return view.leader() != kNoNode && accepts_commands(view.phase());
+}
+
+// Returns true if a login that this node would refuse waits for CatchUp. A retryable error would
+// turn a short outage into a closed connection, and would make a proxy leave this node.
+bool awaits_current_users(const CommandCall& call) {
+  return !has_current_users(call.view) && !is_unavailable(call.view) &&
+         !call.client.understands_kv_errors && call.catch_up.start();
+}
+
 Reply refuse_login(const CommandCall& call, const char* final_error) {
-  if (call.view.leader() != kNoNode && accepts_commands(call.view.phase()))
-    return Reply::error(final_error);
+  if (has_current_users(call.view)) return Reply::error(final_error);
   // The client is unknown, so the error does not include NodeView::why().
   return Reply::error(
       "LOADING this node cannot check the user and password now. Until it has a leader, it accepts "
@@ -57,6 +66,7 @@ std::optional<Reply> authenticate(const CommandCall& call, BytesView user, Bytes
   }
   constexpr std::size_t kMaxNameBytes = 128;
   call.client.paused_until = call.view.now() + kWrongPasswordPause;
+  if (awaits_current_users(call)) return Reply::nil();
   access_log.add({.reason = "auth",
                   .in_transaction = false,
                   .object = Bytes(call.args[0].substr(0, kMaxNameBytes)),
@@ -91,7 +101,7 @@ Reply run_auth(const CommandCall& call, AccessControl& access, AccessLog& access
   if (call.args.size() > 3) return Reply::error("ERR syntax error");
   const bool has_name = call.args.size() == 3;
   if (!has_name && access.find(kv::kDefaultUser)->any_password)
-    return refuse_login(call, kNoPasswordNeeded);
+    return awaits_current_users(call) ? Reply::nil() : refuse_login(call, kNoPasswordNeeded);
   const BytesView user = has_name ? call.args[1] : BytesView("default");
   return authenticate(call, user, call.args.back(), access, access_log).value_or(Reply::ok());
 }

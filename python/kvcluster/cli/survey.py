@@ -76,13 +76,14 @@ class Surveyor:
     stopped: Sequence[NodeReport] = ()
 
     def survey(self) -> Survey:
-        """Raises CommandError if every node that responds refuses to report its status."""
+        """Raises CommandError if no node reports its status, and one refuses to for good."""
         seeds = [*self._probe_all(self.addresses), *self.stopped]
         view = _newest(seeds)
         if view is None:
-            if errors := [seed.error for seed in seeds if isinstance(seed.error, CommandError)]:
-                # A node without a leader cannot tell that a password is wrong, but another may.
-                raise max(errors, key=lambda error: isinstance(error, AuthenticationError))
+            for error in (seed.error for seed in seeds):
+                # A node without a leader may accept the login later.
+                if isinstance(error, CommandError) and error.reply and error.reply.is_final:
+                    raise error
             return Survey(seeds)
         if len({_cluster_id(seed.status) for seed in seeds} - {""}) > 1:
             raise ValueError(f"{', '.join(self.addresses)} do not all belong to the same cluster")

@@ -230,14 +230,17 @@ def test_empty_node_calls_no_password_wrong(start_cluster: StartCluster, tmp_pat
     with pytest.raises(redis.ConnectionError, match="closed"), logged_in(cluster, 1) as client:
         client.ping()
 
-    def errors_of(*command: str, password: str) -> str:
+    def run(*command: str, password: str = "secret", nodes: Sequence[str] = cluster.nodes) -> str:
         (file := tmp_path / "password").write_text(password)
-        login = "--nodes", ",".join(cluster.nodes), "--user", "app", "--password-file", str(file)
+        login = "--nodes", ",".join(nodes), "--user", "app", "--password-file", str(file)
         result = run_tool(sys.executable, "-m", "kvcluster", *command, *login)
-        return f"{result.returncode} {result.stderr}" if result.returncode else ""
+        return " ".join(f"exit {result.returncode} {result.stdout} {result.stderr}".split())
 
-    assert errors_of("backup", f"{tmp_path}/backups/", password="secret") == ""
-    assert "wrong user or password" in errors_of("status", password="mistyped")
+    assert run("backup", f"{tmp_path}/backups/").startswith("exit 0")
+    assert "wrong user or password" in run("status", password="mistyped")
+    waited = run("status", "--wait", "1s", nodes=[cluster.address(1)])
+    assert "cannot check the user and password" in waited
+    assert not waited.startswith("exit 2"), "the login is no usage error"
 
 
 def read_error(client: "redis.Redis") -> str | None:

@@ -1,6 +1,7 @@
 """Tests plain redis-py behind the proxy of a simulated cluster."""
 
 import pytest
+import redis
 
 from kvcluster import SimulatedCluster
 
@@ -48,3 +49,21 @@ def test_blocked_worker_outlasts_a_restart_of_all_nodes(kv_sim):
     kv_sim.client().rpush("jobs", "job")
     assert task.result() == (b"jobs", b"job")
     assert client.client_getname() == "worker"
+
+
+def test_wrong_password_in_a_short_outage_disturbs_no_subscriber(kv_sim):
+    proxy = kv_sim.proxy()
+    subscriber = proxy.client(retry=None).pubsub()
+    subscriber.subscribe("news")
+    assert subscriber.get_message(timeout=1)["type"] == "subscribe"
+    stranger = proxy.client(retry=None, socket_timeout=None)
+    stranger.ping()
+    for node in kv_sim.ids:
+        kv_sim.isolate(node)
+    kv_sim.sleep(0.5)
+    login = kv_sim.spawn(pytest.raises, redis.AuthenticationError, stranger.auth, "x", "nobody")
+    kv_sim.sleep(1.5)
+    kv_sim.recover()
+    proxy.client().publish("news", "hello")
+    assert subscriber.get_message(timeout=1)["data"] == b"hello"
+    login.result()

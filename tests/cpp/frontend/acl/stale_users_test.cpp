@@ -426,6 +426,26 @@ TEST_F(StaleUsers, NodeThatCannotCatchUpCallsNoPasswordWrong) {
   }
 }
 
+TEST_F(StaleUsers, UnknownLoginOfARedisClientWaitsThroughAnOutage) {
+  for (const bool exists : {false, true}) {
+    view.set_leader(0);
+    EXPECT_EQ(call({"AUTH", "bob", "secret"}), "");
+    if (!connection().waits_through_outage()) {  // only the first login waits for an election
+      fail(only_request().id, Outcome::kNoLeader);
+      resume();
+    }
+    EXPECT_TRUE(connection().waits_through_outage());
+    EXPECT_TRUE(connection().client().is_paused()) << "guessing stays slow";
+    if (exists) apply_rules("bob", {"on", password_rule});
+    view.set_leader(2);
+    connection().on_pause_end();
+    const Bytes reply = execute_pending();
+    EXPECT_TRUE(reply.starts_with(exists ? "+OK" : "-WRONGPASS ")) << reply;
+    connection().on_pause_end();
+  }
+  EXPECT_EQ(counters().auth_failures, 1U);
+}
+
 TEST_F(StaleUsers, AnonymousLoginEndsIfPasswordWasSetBeforeItsFirstRequest) {
   const Bytes replies = execute_before_change("SET k v\r\n", "default", {password_rule});
   EXPECT_TRUE(replies.starts_with("-NOPERM ")) << replies;
