@@ -24,7 +24,7 @@ foreach(mutant IN ITEMS
         WinnerTakesHighestClock UnrelatedDeletionAborts FailedWatchIgnored AbortKeepsSelection
         ReadWithOldPermissions WriteWithOldPermissions SubscribeBeforeCatchUp LoadingAfterWrite
         MessagesReordered InvalidationOvertakes PopConfirmedEarly LiveOwnerPopsReturned
-        HangUpDropsInput NilWithoutTimeout PopSentAfterHangUp WriteOvertakesConfirmation
+        HangUpDropsInput NilWithoutTimeout WriteOvertakesConfirmation
         ChangedKeyEvicted ReadFindsDueKey ReadIndexWithoutTime SecondClusterServes
         MajorityForms FollowerReadBeforeNoop ClientsStay
         SubscribeGetsLoading AbandonedWriteRuns UnreadInputRuns StaleForwardAccepted
@@ -47,6 +47,10 @@ add_test(NAME Mutants.SimulatorFindsConfirmationWithoutMajority
 # Few seeds delay a client's write through a long absence.
 add_test(NAME Mutants.SimulatorFindsAbsenceIgnored
          COMMAND kv_sim_mutants --first 101 --seeds 100 --jobs 2 AbsenceIgnored)
+# Few seeds let a worker hang up between its pop and the reply.
+add_test(NAME Mutants.SimulatorFindsPopSentAfterHangUp
+         COMMAND kv_sim_mutants --first 101 --seeds 100 --jobs 2 PopSentAfterHangUp)
 set_tests_properties(Mutants.SimulatorFindsFollowerReadsUnreported Mutants.SimulatorFindsAbsenceIgnored
                      Mutants.SimulatorFindsConfirmationWithoutMajority
+                     Mutants.SimulatorFindsPopSentAfterHangUp
                      PROPERTIES TIMEOUT ${KVCLUSTER_TEST_TIMEOUT_S})
