@@ -70,6 +70,7 @@ class _LinkServer(TcpProxy):
         self._states: dict[Link, _LinkState] = {}
         self._pids: dict[int, int | None] = {}  # None while the node is being launched.
         self._request_handled = threading.Condition()
+        self._lookup = asyncio.Lock()  # Keeps the connections in the order of their arrival.
 
     def run(self) -> None:
         """Handles requests until the owner exits. A request with the number 0 gets no reply."""
@@ -128,7 +129,8 @@ class _LinkServer(TcpProxy):
         self, node: int, target: Address, connection: socket.socket, address: Address
     ) -> None:
         # The lookup takes milliseconds and must not block the loop.
-        source = await asyncio.to_thread(self._find_node, address, connection.getsockname())
+        async with self._lookup:
+            source = await asyncio.to_thread(self._find_node, address, connection.getsockname())
         # Connections from other processes are never faulted.
         state = self._states.get((source, node)) if source is not None else None
         state = state or _LinkState()

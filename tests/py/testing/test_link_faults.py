@@ -3,6 +3,7 @@
 import os
 import socket
 import time
+from contextlib import ExitStack, closing
 from typing import Any
 
 import pytest
@@ -146,19 +147,18 @@ def test_close_drops_connections_inherited_by_fork() -> None:
 
 
 def test_cut_link_keeps_only_newest_connection() -> None:
-    with socket.create_server(("127.0.0.1", 0)) as target:
-        proxy = LinkProxy()
+    with socket.create_server(("127.0.0.1", 0)) as target, ExitStack() as stack:
+        proxy = stack.enter_context(closing(LinkProxy()))
         address = ("127.0.0.1", add_routes(proxy, target))
         proxy.cut([(1, 2)])
-        with socket.create_connection(address) as older, socket.create_connection(address) as newer:
-            assert is_closed_by_peer(older)
-            proxy.heal()
-            newer.sendall(b"hello")
-            accepted, _ = target.accept()
-            with accepted:
-                accepted.settimeout(10.0)
-                assert accepted.recv(100) == b"hello"
-        proxy.close()
+        # With this many, concurrent lookups of their owner would finish out of order.
+        *older, newest = (stack.enter_context(socket.create_connection(address)) for _ in range(50))
+        assert all(map(is_closed_by_peer, older))
+        proxy.heal()
+        newest.sendall(b"hello")
+        accepted = stack.enter_context(target.accept()[0])
+        accepted.settimeout(10.0)
+        assert accepted.recv(100) == b"hello"
 
 
 def test_connection_made_during_a_slow_launch_is_attributed(
