@@ -19,28 +19,15 @@ static_assert(kReleases.size() + 1 >= kSupportedLevels.newest);
 
 // Only consecutive releases run in one cluster, so a message needs a gate only until the release
 // after its own. The newer node enforces this.
-Status check_release_gap(const LocalMember& local, const replica::Hello& hello,
-                         FeatureLevel level) {
-  const auto refuse = [](const std::string& reason) {
-    return fail(ErrorCode::kWrongIdentity,
-                reason + ". See docs/runbooks/upgrades.md#compatibility-policy");
-  };
+Status check_release_gap(const LocalMember& local, const replica::Hello& hello) {
   const FeatureLevel theirs = hello.levels.newest;
-  const FeatureLevel ours = local.options().levels.newest;
-  if (theirs + 1 < ours) {
-    return refuse(fmt::format(
-        "a rolling upgrade cannot skip a release: node {} runs version {}. First run "
-        "version {} on all nodes, including node {}",
-        hello.from.value(), kReleases.at(theirs - 1U), kReleases.at(theirs), local.id().value()));
-  }
-  // At the first level, 0.7.0 sends the retired message type 31. A new or repaired member replays
-  // the log, so its level may be an earlier one than the cluster's.
-  if (theirs != kFifthLevel || ours <= theirs || level > kFirstLevel || local.log_lost()) return {};
-  return refuse(fmt::format(
-      "node {} runs version 0.7.0, whose rolling upgrade needs at least feature level 2, "
-      "but the cluster is at level 1. Run 0.7.0 on all nodes, including node {}, and run "
-      "'kvcluster upgrade finish' first",
-      hello.from.value(), local.id().value()));
+  if (theirs + 1 >= local.options().levels.newest) return {};
+  return fail(ErrorCode::kWrongIdentity,
+              fmt::format("a rolling upgrade cannot skip a release: node {} runs version {}. First "
+                          "run version {} on all nodes, including node {}. See "
+                          "docs/runbooks/upgrades.md#compatibility-policy",
+                          hello.from.value(), kReleases.at(theirs - 1U), kReleases.at(theirs),
+                          local.id().value()));
 }
 
 }  // namespace
@@ -90,7 +77,7 @@ Admission decide_admission(const LocalMember& local, const replica::Hello& hello
 
 Status check_level(const LocalMember& local, const replica::Hello& hello) {
   const FeatureLevel level = local.replica()->core().configuration().level;
-  if (hello.levels.contains(level)) return check_release_gap(local, hello, level);
+  if (hello.levels.contains(level)) return check_release_gap(local, hello);
   return fail(ErrorCode::kWrongIdentity,
               fmt::format("the cluster is at feature level {}, but node {} supports levels {} to "
                           "{}. Run {} version there",

@@ -58,7 +58,6 @@ class LocalMember {
   void set_replaces(NodeId member) { hello_.replaces = member; }
   // Called once the log again holds every entry that this node has acknowledged.
   void log_repaired() { hello_.log_lost = false; }
-  [[nodiscard]] bool log_lost() const { return hello_.log_lost; }
 
   // Called when this node has joined a cluster. `replica` must remain valid until left().
   void joined(Instant now, const replica::ClusterId& cluster,

@@ -59,5 +59,5 @@ class OldRelease:
         return cache
 
 
-LAST_RELEASE = OldRelease("0.7.0", "a6326ce5589c2d5b1f4b437aa1e2538b0e0cbe35", level=5)
-EARLIER_RELEASE = OldRelease("0.6.0", "648b1cdd83a63cbb37d680a36a1def1494b1e4be", level=4)
+LAST_RELEASE = OldRelease("0.8.0", "a67b14f0596ff6c2e8721700887b4f25d4972740", level=6)
+EARLIER_RELEASE = OldRelease("0.7.0", "a6326ce5589c2d5b1f4b437aa1e2538b0e0cbe35", level=5)

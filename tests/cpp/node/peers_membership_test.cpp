@@ -134,20 +134,8 @@ TEST_F(PeersTest, RefusalOfAnOldReleaseNamesTheNextOne) {
   old.levels.newest = kFourthLevel;
   EXPECT_THAT(peers->inbound_up(now(), old).error().context,
               HasSubstr("node 2 runs version 0.6.0. First run version 0.7.0 on all nodes"));
-  old.levels.newest = kFifthLevel;
+  old.levels.newest = kSupportedLevels.newest - 1;
   EXPECT_TRUE(peers->inbound_up(now(), old));
-}
-
-TEST_F(PeersTest, LastReleaseIsRefusedAtTheFirstLevelOnceTheLogIsComplete) {
-  replica::ReplicaCluster replicas(3, true, 0, replica::Options{}.max_reply_bytes, kFirstLevel);
-  const replica::Genesis genesis{.configuration = replicas.at(1).core().configuration()};
-  ASSERT_TRUE(peers->joined(now(), make_id(1), genesis, replicas.at(1), /*log_lost=*/true).empty());
-  replica::Hello old = hello(2, make_id(1));
-  old.levels.newest = kFifthLevel;
-  EXPECT_TRUE(peers->inbound_up(now(), old));
-  peers->local().log_repaired();
-  EXPECT_THAT(peers->inbound_up(now(), old).error().context, HasSubstr("kvcluster upgrade finish"));
-  EXPECT_TRUE(peers->inbound_up(now(), hello(3, make_id(1))));
 }
 
 TEST_F(PeersTest, RefusesJoinWithoutClusterOrPermission) {
