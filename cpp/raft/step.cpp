@@ -104,6 +104,8 @@ void Core::Impl::on(Persisted event) {
   if (candidate != nullptr && candidate->self_vote_sequence != 0 &&
       tracker.completed() >= candidate->self_vote_sequence) {
     candidate->self_vote_sequence = 0;
+    // The requests leave only now, and the voters need as long for their own syncs.
+    election_deadline = now + election_timeout;
     count_vote(config.self, /*granted=*/true);
   } else if (role() == Role::kLeader) {
     advance_commit();

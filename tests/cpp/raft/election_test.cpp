@@ -61,6 +61,18 @@ TEST(RaftElection, PrimaryWinsWithSlowDisks) {
   EXPECT_LE(cluster.core(2).term(), Term(3));
 }
 
+// Each election needs two syncs in a row, which together exceed the longest timeout.
+TEST(RaftElection, TimeoutOfACandidateRunsFromItsDurableVote) {
+  Cluster cluster({});
+  for (unsigned node = 1; node <= 3; ++node) cluster.hold_writes(node);
+  cluster.elect(1);
+  ASSERT_EQ(cluster.core(1).role(), Role::kCandidate);
+  const Duration timeout = cluster.core(1).next_deadline() - cluster.now();
+  cluster.advance_clock(timeout - 1ms);
+  ASSERT_TRUE(cluster.persist_one(1));
+  EXPECT_EQ(cluster.core(1).next_deadline(), cluster.now() + timeout);
+}
+
 TEST(RaftElection, PrimaryWithoutQuorumCampaignsAtNormalRate) {
   Cluster cluster({.configure = [](Config& config) { config.primary = config.self == NodeId(2); }});
   cluster.crash(1);
