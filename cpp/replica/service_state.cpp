@@ -28,13 +28,14 @@ void ServiceState::on_resumed(Instant now, Duration stall) {
     exclude_stall(*since, now, stall);
 }
 
-void ServiceState::on_reported_outage(Instant now) {
+void ServiceState::on_reported_outage(Instant now, Duration absence) {
+  extend_outages(now - absence, now);
   has_reported_outage_ = true;
   cut_off_until_ = overdue_until_ = outage_ended_at_ = now;
 }
 
 void ServiceState::on_long_absence(Instant now, Duration absence) {
-  on_reported_outage(now);
+  on_reported_outage(now, absence);
   long_absence_ended_at_ = now;
   long_absence_ = absence;
 }
@@ -43,7 +44,8 @@ void ServiceState::check(Instant now) {
   KV_CHECK(overdue_until_ <= now, "an overdue request must stay overdue");
   KV_CHECK(long_absence_ended_at_ <= outage_ended_at_, "a long absence must count as an outage");
   const Instant recent = now - limits.max_contact_gap;
-  if (std::exchange(checked_contact_, contact_until_) < recent) {
+  if (const Instant contact = std::exchange(checked_contact_, contact_until_); contact < recent) {
+    extend_outages(contact, now);
     overdue_until_ = std::max(overdue_until_, recent);
     if (contact_until_ >= recent) outage_ended_at_ = now;
   }
@@ -55,6 +57,24 @@ void ServiceState::check(Instant now) {
       std::exchange(checked_at_, now) < recent && contact_until_ != Instant::max();
   if (std::exchange(has_reported_outage_, false) || was_stopped)
     overdue_until_ = outage_ended_at_ = now;
+}
+
+// The node and its leader may both measure an outage, and the common part counts once.
+void ServiceState::extend_outages(Instant begin, Instant now) {
+  if (begin > outages_until_ + retransmission_window()) outages_length_ = {};
+  const Duration added = now - std::max(begin, std::exchange(outages_until_, now));
+  outages_length_ = std::max(outages_length_ + added, now - begin);
+}
+
+// TCP doubles its timeout with each loss, and Linux limits it to two minutes.
+Duration ServiceState::retransmission_window() const {
+  return std::min<Duration>(2 * outages_length_ + std::chrono::seconds(2), std::chrono::minutes(2));
+}
+
+bool ServiceState::may_be_retransmitted(Instant last_input, Instant now) const {
+  const Instant since = std::max(last_input, now - retransmission_window());
+  return now - last_input >= limits.max_contact_gap && may_be_overdue(since, now) &&
+         (since <= cut_off_until_ || now - majority_heard_at_ > limits.max_contact_gap);
 }
 
 }  // namespace kvcluster::replica

@@ -49,6 +49,9 @@ class ServiceState {
   // Subscribers and watchers wait this long for a leader. An election takes well under a second
   // with the default timeouts.
   static constexpr Duration kListenerWait = std::chrono::seconds(5);
+  // The pending pops of a node that is gone, or of a stream that has left it, wait this long. That
+  // is longer than a restart, an election or a proxy's move, after which a node settles them.
+  static constexpr Duration kRedeliveryWait = std::chrono::seconds(5);
 
   struct Limits {
     Duration election_wait{};               // see Options
@@ -102,7 +105,7 @@ class ServiceState {
   void on_resumed(Instant now, Duration stall);
   // The leader has reported that it could not serve this node for longer than `max_contact_gap`, or
   // the replica has just started.
-  void on_reported_outage(Instant now);
+  void on_reported_outage(Instant now, Duration absence = {});
   // The absence has exceeded the limit above which the node must act as if it had restarted.
   void on_long_absence(Instant now, Duration absence);
   // Detects outages. Must be called in each iteration, after on_resumed() and before any write is
@@ -116,12 +119,10 @@ class ServiceState {
   [[nodiscard]] bool may_be_overdue(Instant arrival, Instant now) const {
     return is_overdue(arrival) || now - checked_contact_ > limits.max_contact_gap;
   }
-  // Like may_be_overdue(), but only for an outage in which this node's host may have lost its
-  // clients' packets too. That excludes the failure of another node.
-  [[nodiscard]] bool may_have_been_cut_off(Instant since, Instant now) const {
-    return may_be_overdue(since, now) &&
-           (since <= cut_off_until_ || now - majority_heard_at_ > limits.max_contact_gap);
-  }
+  // Returns true if an outage may have delayed the input that a connection receives at `now`. This
+  // node's host must have lost its clients' packets too, which excludes the failure of another
+  // node.
+  [[nodiscard]] bool may_be_retransmitted(Instant last_input, Instant now) const;
   // An abandoned write must not run, because its client may have sent newer writes to another node.
   // `has_hung_up` may make a system call. A write is pending from the earliest time that its holder
   // can tell:
@@ -146,6 +147,10 @@ class ServiceState {
   Stall sync_stall;  // of this node's log
 
  private:
+  void extend_outages(Instant begin, Instant now);
+  // The input that the last outages have delayed arrives within this time of their end.
+  [[nodiscard]] Duration retransmission_window() const;
+
   Instant leader_lost_at_{};  // Instant::max() while there is a leader
   Instant leader_found_at_{};
   Instant contact_until_{};
@@ -156,6 +161,9 @@ class ServiceState {
   Instant cut_off_until_ = Instant::min();  // it heard no majority, or the leader did not hear it
   Instant overdue_until_ = Instant::min();
   Instant outage_ended_at_ = Instant::min();
+  // Outages are consecutive if each begins in the retransmission window of the earlier ones.
+  Duration outages_length_{};
+  Instant outages_until_ = Instant::min();
   Instant long_absence_ended_at_ = Instant::min();
   Duration long_absence_{};
 };

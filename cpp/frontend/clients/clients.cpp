@@ -281,7 +281,7 @@ void Clients::complete(replica::Completion&& completion) {
     return arguments_.writes().complete(completion);
   if (id == 0) return parts_.pops.complete(completion);
   if (completion.outcome != replica::Completion::Outcome::kReplied)
-    outages_.on_request_failed(completion.outcome, client_wait(id));
+    outages_.on_request_failed(completion, client_wait(id));
   evict_to_fit(id, completion.reply);
   ConnectedClient* const client = find(id);
   if (client == nullptr) {
@@ -349,7 +349,7 @@ bool Clients::stop_reading() {
   if (in_grace && (parts_.pops.size() > 0 || std::ranges::any_of(clients_, is_popping)))
     return true;
   // Closing a connection would confirm its pop, although the worker can no longer record the job.
-  if (view_.now() >= drain_->deadline) outages_.return_pops(PopLedger::Scope::kAll);
+  if (view_.now() >= drain_->deadline) outages_.return_pops();
   std::vector<std::uint64_t> deferred;
   for (std::size_t count = std::min(drain_->batch_size, remaining.size()); count > 0; --count) {
     ConnectedClient* const client = find(remaining.back());

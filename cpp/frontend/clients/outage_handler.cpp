@@ -9,6 +9,7 @@
 
 #include "base/check.hpp"
 #include "base/mutant.hpp"
+#include "frontend/reply/client_errors.hpp"
 
 namespace kvcluster::frontend {
 namespace {
@@ -18,8 +19,6 @@ constexpr Duration kClosingInterval = std::chrono::milliseconds(100);
 // needs longer than the shortest such absence, its clients are better served by another node.
 constexpr Duration kMaxDrainTime = std::chrono::seconds(2);
 
-// Linux retransmits at least this often, so input that an outage has delayed arrives within it.
-constexpr Duration kMaxRetransmissionTimeout = std::chrono::minutes(2);
 // The wait for a hang-up is two round trips, plus a margin for a busy client machine.
 constexpr Duration kHangUpMargin = std::chrono::milliseconds(10);
 constexpr Duration kMaxHangUpWait = std::chrono::milliseconds(200);
@@ -30,11 +29,6 @@ bool has_abandoned_input(const NodeView& view, const ConnectedClient& client,
 }
 
 }  // namespace
-
-bool may_be_retransmitted(const replica::ServiceState& service, Instant last_input, Instant now) {
-  return now - last_input >= service.limits.max_contact_gap &&
-         service.may_have_been_cut_off(std::max(last_input, now - kMaxRetransmissionTimeout), now);
-}
 
 void OutageHandler::for_each_client(absl::FunctionRef<void(ConnectedClient&)> action) {
   std::vector<std::uint64_t> ids;
@@ -62,7 +56,7 @@ void OutageHandler::poll(Instant now) {
   if (!is_unavailable(view_) || is_stopping(view_.phase())) return next_closing_.reset();
   if (!next_closing_) {
     next_closing_ = now + kUnavailableGrace;
-    return_pops(PopLedger::Scope::kAll);
+    return_pops();
   }
   if (now < *next_closing_) return;
   next_closing_ = now + kClosingInterval;
@@ -104,7 +98,7 @@ void OutageHandler::check_for_recovery() {
 // The fault may also have hidden a hang-up, or may still delay a write in the client's kernel. A
 // write that is in the log already can overtake nothing, so its client gets the reply.
 void OutageHandler::act_as_restarted() {
-  return_pops(PopLedger::Scope::kAll);
+  return_pops();
   drain_deadline_ = view_.now() + kMaxDrainTime;
   bool has_closed = false;
   for_each_client([&](ConnectedClient& client) {
@@ -158,7 +152,7 @@ void OutageHandler::await_hang_up(ConnectedClient& client) {
   }
   const Instant now = view_.now();
   const bool may_be_old =
-      may_be_retransmitted(view_.service(), std::exchange(client.last_input_at, now), now);
+      view_.service().may_be_retransmitted(std::exchange(client.last_input_at, now), now);
   if (may_be_old && client.socket->acknowledge_input() > Duration::zero()) {
     client.connection.pause_at_next_write([this, &client] {
       const Duration wait = 2 * client.socket->acknowledge_input() + kHangUpMargin;
@@ -184,20 +178,34 @@ void OutageHandler::report_dropped_write() {
               "outage. They could have overtaken its later writes");
 }
 
-void OutageHandler::on_request_failed(replica::Completion::Outcome outcome,
+// The request may have been a worker's attempt to record its job, which the worker then drops.
+void OutageHandler::on_request_failed(const replica::Completion& completion,
                                       replica::ClientWait wait) {
-  if (wait == replica::ClientWait::kHungUp && outcome == replica::Completion::Outcome::kNoLeader)
-    report_dropped_write();
-  // The request may have been a worker's attempt to record its job, which the worker then drops.
-  // On a stopping node, Redis clients wait only for an election too.
-  const bool may_drop_job = wait == replica::ClientWait::kOutage ||
-                            (wait == replica::ClientWait::kElection && is_stopping(view_.phase()));
-  if (may_drop_job) return_pops(PopLedger::Scope::kDelayed);
+  using enum replica::Completion::Outcome;
+  if (wait == replica::ClientWait::kHungUp) {
+    if (completion.outcome == kNoLeader) report_dropped_write();
+    return;
+  }
+  // kvcluster's own clients try another node. On a stopping node, Redis clients wait only for an
+  // election too.
+  const ClientState& client = host_.find(connection_of(completion.id))->connection.client();
+  if (client.understands_kv_errors) return;
+  if (wait == replica::ClientWait::kElection && !is_stopping(view_.phase())) return;
+  if (mutated(Mutant::kFailedRequestKeepsPops)) return;
+  // The replica also refuses a request that has waited in vain for its leader. OOM returns nothing,
+  // so that a full queue drains. Nor does the refusal of a stream that its proxy has fenced.
+  const auto* const error = std::get_if<kv::ErrorReply>(&completion.reply.value);
+  const bool lacks_leader = !client.is_stream && error != nullptr && is_retryable(error->text);
+  if (completion.outcome == kRefused && !lacks_leader) return;
+  // A proxy without a usable node passes the error on, so no move may then confirm a pop. It hides
+  // an unknown outcome for as long as the stream can move.
+  if (client.is_stream && completion.outcome != kUncertain) return return_pops(Duration::zero());
+  return_pops();
 }
 
-void OutageHandler::return_pops(PopLedger::Scope scope) {
+void OutageHandler::return_pops(Duration move_wait) {
   if (mutated(Mutant::kOutageConfirmsPop)) return;
-  if (!parts_.pops.return_pops(scope)) return;
+  if (!parts_.pops.return_pops(move_wait)) return;
   for_each_client([](ConnectedClient& client) {
     if (client.connection.has_returned_pop())
       client.connection.fail_writes(CloseReason::kPopReturned);

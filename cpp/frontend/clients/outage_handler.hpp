@@ -3,12 +3,12 @@
 //
 //   state                     action
 //   an outage has ended       ignores the remaining input of the clients that have hung up, and
-//   holds
-//                             the next write of an idle connection until a hang-up could follow it
+//                             holds an idle connection's next write until a hang-up could follow it
 //   a long absence has ended  answers the committed writes of the old connections, closes those
 //                             connections, and returns the unconfirmed pops
 //   no leader for 5 seconds   closes the subscribers and watchers
 //   the node is unavailable   closes the Redis clients, and returns the unconfirmed pops
+//   a request has failed      returns the unconfirmed pops, because its worker may drop a job
 //
 // A committed write gets no reply if the node needs a snapshot or over 2 seconds to apply it.
 //
@@ -27,10 +27,6 @@
 
 namespace kvcluster::frontend {
 
-// Returns true if a fault may have delayed the input that a connection receives at `now`.
-[[nodiscard]] bool may_be_retransmitted(const replica::ServiceState& service, Instant last_input,
-                                        Instant now);
-
 class OutageHandler {
  public:
   // The arguments must outlive this object.
@@ -47,9 +43,10 @@ class OutageHandler {
   void on_input(ConnectedClient& client);
   void on_closed(const ConnectedClient& client);
   // A request has failed. `wait` describes its client.
-  void on_request_failed(replica::Completion::Outcome outcome, replica::ClientWait wait);
-  // Returns unconfirmed pops to their queues, and closes their connections.
-  void return_pops(PopLedger::Scope scope);
+  void on_request_failed(const replica::Completion& completion, replica::ClientWait wait);
+  // Returns unconfirmed pops to their queues, and closes their connections. A stream keeps its pop
+  // if it resumes within `move_wait`.
+  void return_pops(Duration move_wait = replica::ServiceState::kRedeliveryWait);
 
  private:
   void for_each_client(absl::FunctionRef<void(ConnectedClient&)> action);

@@ -6,7 +6,6 @@
 #include <utility>
 
 #include "frontend/clients/clients.hpp"
-#include "frontend/clients/outage_handler.hpp"
 
 namespace kvcluster::frontend {
 namespace {
@@ -200,7 +199,7 @@ void ProxyLink::on_input(BytesView bytes) {
 }
 
 void ProxyLink::probe_if_delayed(Instant now) {
-  if (!may_be_retransmitted(clients_.parts().view.service(), heard_at_, now)) return;
+  if (!clients_.parts().view.service().may_be_retransmitted(heard_at_, now)) return;
   delayed_since_ = heard_at_;
   probe();
 }

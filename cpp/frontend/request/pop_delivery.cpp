@@ -8,7 +8,7 @@ void PopDelivery::on_popped(std::uint64_t id, Index index) {
   step_ = Step::kQueued;
   index_ = index;
   number_ = queue_.full_number(id, kReplyNumberMask);
-  if (!ledger_.add(index)) return_element();
+  if (!ledger_.add(index, client_.is_stream)) return_element();
 }
 
 void PopDelivery::return_element() {

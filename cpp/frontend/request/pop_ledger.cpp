@@ -11,10 +11,10 @@
 namespace kvcluster::frontend {
 
 // The leader's reply to a forwarded pop can arrive after a snapshot that contains the pop.
-bool PopLedger::add(Index index) {
+bool PopLedger::add(Index index, bool is_stream) {
   if (mutated(Mutant::kPopInFlightReturned)) adopted_to_ = {};
   if (index <= adopted_to_ && is_enabled()) return false;
-  pops_.try_emplace(index);
+  pops_.try_emplace(index, Pop{.is_stream = is_stream});
   return true;
 }
 
@@ -27,29 +27,22 @@ bool PopLedger::is_pending(Index index) const {
 
 void PopLedger::settle(kv::SettledPop pop, Duration delay) {
   const auto found = pops_.find(pop.index);
-  if (found == pops_.end() || found->second.is_returned) return;
+  if (found == pops_.end()) return;
+  const Instant due = view_.now() + delay;
+  if (found->second.is_returned && (!pop.is_returned || found->second.due <= due)) return;
   found->second.is_returned = pop.is_returned;
-  found->second.due = view_.now() + delay;
-  next_poll_ = std::min(next_poll_, found->second.due);
+  found->second.due = due;
+  next_poll_ = std::min(next_poll_, due);
 }
 
-bool PopLedger::return_pops(Scope scope) {
+bool PopLedger::return_pops(Duration move_wait) {
+  if (mutated(Mutant::kStreamPopReturnedAtOnce)) move_wait = {};
   bool has_returned = false;
   for (const auto& [index, pop] : pops_) {
-    if (scope == Scope::kDelayed && !is_confirmation_delayed(pop)) continue;
-    settle({index, /*is_returned=*/true});
-    has_returned = true;
+    has_returned |= !pop.is_returned;
+    settle({index, /*is_returned=*/true}, pop.is_stream ? move_wait : Duration{});
   }
   return has_returned;
-}
-
-bool PopLedger::is_confirmation_delayed(const Pop& pop) const {
-  constexpr Duration kMinOutage = replica::ServiceState::kMinOutage;
-  const replica::ServiceState& service = view_.service();
-  if (pop.is_returned || pop.due == Instant::max()) return false;
-  // The outage may have begun before the confirmation fell due, or may not be detected yet.
-  return service.is_overdue(pop.due - kMinOutage) ||
-         view_.now() >= std::max(service.election_deadline(pop.due), pop.due + kMinOutage);
 }
 
 void PopLedger::confirm_before_last_request(Index index) {

@@ -37,16 +37,14 @@ class PopLedger {
     return view_.state() != nullptr && view_.state()->keyspace().redelivers_pops();
   }
   // Registers the pop at `index`. Returns false if it already counts as an orphan.
-  [[nodiscard]] bool add(Index index);
+  [[nodiscard]] bool add(Index index, bool is_stream = false);
   [[nodiscard]] bool is_pending(Index index) const;
-  // Settles a registered pop after `delay`, unless it is already being returned.
+  // Settles a registered pop after `delay`. A return can only be replaced by an earlier one.
   void settle(kv::SettledPop pop, Duration delay = {});
-  enum class Scope : std::uint8_t {
-    kAll,
-    kDelayed,  // the pops whose timed confirmation an outage has delayed
-  };
-  // Returns the elements of these registered pops. The result is false if there are none.
-  [[nodiscard]] bool return_pops(Scope scope);
+  // Returns the elements of all registered pops. The pop of a stream first waits for `move_wait`,
+  // in which the stream's next node can confirm it. The result is false if all of them were being
+  // returned already.
+  [[nodiscard]] bool return_pops(Duration move_wait);
   [[nodiscard]] bool is_returned(Index index) const {
     return is_pending(index) && pops_.at(index).is_returned;
   }
@@ -72,9 +70,9 @@ class PopLedger {
     Instant due = Instant::max();
     bool is_returned = false;
     bool is_confirming = false;  // is in confirmations_
+    bool is_stream = false;
   };
 
-  [[nodiscard]] bool is_confirmation_delayed(const Pop& pop) const;
   void adopt_orphans(const kv::StateMachine& state);
   void on_settled(Index index);
   void submit_settlement(Instant now);

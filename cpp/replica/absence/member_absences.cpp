@@ -41,10 +41,10 @@ MemberAbsences::Member& MemberAbsences::member(NodeId id) {
   return found->second;
 }
 
-bool MemberAbsences::is_heard(NodeId id) const {
+bool MemberAbsences::is_heard_within(NodeId id, Duration time) const {
   const auto found = heard_at_.find(id);
   return found != heard_at_.end() && found->second != Instant{} &&
-         context_.now - found->second <= context_.service.limits.max_contact_gap;
+         context_.now - found->second <= time;
 }
 
 void MemberAbsences::measure_majority_contact() {

@@ -48,6 +48,7 @@ class MemberAbsences {
   [[nodiscard]] bool accepts_writes_from(NodeId id) const;
   // Returns for how long this leader has served without the member, until the member learns that.
   [[nodiscard]] Duration absence_of(NodeId id) const;
+  [[nodiscard]] bool is_heard_within(NodeId id, Duration time) const;
 
  private:
   struct Member {
@@ -61,7 +62,9 @@ class MemberAbsences {
   };
 
   [[nodiscard]] Member& member(NodeId id);
-  [[nodiscard]] bool is_heard(NodeId id) const;
+  [[nodiscard]] bool is_heard(NodeId id) const {
+    return is_heard_within(id, context_.service.limits.max_contact_gap);
+  }
   void measure_majority_contact();
   // Returns true if an outage of the member has just ended.
   [[nodiscard]] bool check_contact(NodeId id, Instant majority_before);

@@ -63,7 +63,8 @@ void OwnAbsence::on_report(NodeId from, const ContactReport& report) {
   if (std::exchange(sequence_, report.sequence) == report.sequence) return;
   // The leader may decline the writes in flight, and later writes must not overtake them.
   outcomes_.on_peer_lost(from);
-  if (report.sequence != ContactReport::kNewTerm) context_.service.on_reported_outage(context_.now);
+  if (report.sequence != ContactReport::kNewTerm)
+    context_.service.on_reported_outage(context_.now, report.absence);
   act_if_long();
 }
 

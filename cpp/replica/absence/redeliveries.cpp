@@ -1,19 +1,12 @@
 #include "replica/absence/redeliveries.hpp"
 
 #include <algorithm>
-#include <chrono>
 #include <utility>
 
 #include "base/mutant.hpp"
 #include "kv/commands/queue/redelivery.hpp"
 
 namespace kvcluster::replica {
-namespace {
-
-// Longer than a restart or an election, after which the owner settles its pops itself.
-constexpr Duration kMinOwnerAbsence = std::chrono::seconds(5);
-
-}  // namespace
 
 std::vector<raft::Propose::Item> Redeliveries::due_redeliveries() {
   const raft::Config& config = context_.options.raft;
@@ -22,12 +15,14 @@ std::vector<raft::Propose::Item> Redeliveries::due_redeliveries() {
   const kv::PendingPops& pending = context_.state.keyspace().pending_pops();
   if (pending.counts().empty() || !context_.core.ready()) return {};
 
-  const Duration limit = std::max(kMinOwnerAbsence, 2 * config.election_timeout_max);
+  const Duration limit = std::max(ServiceState::kRedeliveryWait, 2 * config.election_timeout_max);
   std::vector<raft::Propose::Item> entries;
   for (const auto& [owner, count] : pending.counts()) {
     if (owner == config.self) continue;
-    bool is_gone = context_.core.configuration().find(owner) == nullptr ||
-                   absences_.absence_of(owner) >= limit;
+    // The streams of a removed node need time to move, so that other nodes confirm their pops.
+    const bool is_member = context_.core.configuration().find(owner) != nullptr;
+    bool is_gone =
+        is_member ? absences_.absence_of(owner) >= limit : !absences_.is_heard_within(owner, limit);
     if (mutated(Mutant::kLiveOwnerPopsReturned)) is_gone = true;
     // A settlement is idempotent, so one that is repeated before it is applied does no harm.
     if (!is_gone || !timekeeper_.may_propose()) continue;

@@ -1,5 +1,5 @@
 // On the leader, starts the redelivery (kv/commands/queue/redelivery.hpp) of the pending pops of a
-// node that is not a member, or that has been absent for at least 5 seconds in this term.
+// node that has been absent for 5 seconds in this term, or that is silent and no longer a member.
 #pragma once
 
 #include <vector>

@@ -79,12 +79,19 @@ TEST_F(ReplicaEvents, PopIsRedeliveredOnceItsOwnerHasBeenSilentForFiveSeconds) {
   EXPECT_EQ(jobs_after_ms(3000), 1);
 }
 
-TEST_F(ReplicaEvents, PopOfFormerMemberWaitsOnlyForWriteStall) {
+TEST_F(ReplicaEvents, PopOfRemovedMemberWaitsForTheMoveOfItsStream) {
   leave_pending_pop(follower);
-  cluster.writes_must_wait = true;
   cluster.crash(follower);
   ASSERT_TRUE(cluster.at(leader).change_members(cluster.now(), raft::RemoveMember{NodeId(follower)},
                                                 /*dry_run=*/false));
+  EXPECT_EQ(jobs_after_ms(4000), 0);
+  EXPECT_EQ(jobs_after_ms(1500), 1);
+}
+
+// A restored cluster has such pops.
+TEST_F(ReplicaEvents, PopOfUnknownNodeWaitsOnlyForWriteStall) {
+  leave_pending_pop(9);
+  cluster.writes_must_wait = true;
   EXPECT_EQ(jobs_after_ms(3000), 0);
   cluster.writes_must_wait = false;
   EXPECT_EQ(jobs_after_ms(300), 1);

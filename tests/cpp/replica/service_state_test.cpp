@@ -15,8 +15,16 @@ class ServiceStateTest : public testing::Test {
     while (now < end) {
       now += 50;
       if (has_contact) service.on_contact(time(now));
+      if (has_contact) service.on_majority_heard(time(now));
       service.check(time(now));
     }
+  }
+  // Runs with contact, and returns for how long the input of an idle connection may still be old.
+  Duration retransmission_window() {
+    const int begin = now;
+    run_until(now + 50, true);
+    while (service.may_be_retransmitted(time(0), time(now + 50))) run_until(now + 50, true);
+    return ms(now - begin - 50);
   }
 
   ServiceState service{{.election_wait = ms(600), .leader_wait = ms(10'000)}, time(0)};
@@ -101,6 +109,32 @@ TEST_F(ServiceStateTest, ReportedOutageCoversRequestsUntilTheNextCheck) {
   EXPECT_FALSE(service.is_overdue(time(1051)));
   EXPECT_EQ(service.long_absence_ended_at(), time(1010));
   EXPECT_EQ(service.long_absence(), ms(3000));
+}
+
+TEST_F(ServiceStateTest, RetransmissionWindowGrowsWithTheOutageUpToTwoMinutes) {
+  for (const auto& [outage, window] :
+       {std::pair(1000, 4000), {10'000, 22'000}, {90'000, 120'000}, {1000, 4000}}) {
+    run_until(now + 1000, true);
+    run_until(now + outage - 50, false);
+    EXPECT_EQ(retransmission_window(), ms(window));
+  }
+}
+
+TEST_F(ServiceStateTest, ConsecutiveOutagesShareTheirRetransmissionWindow) {
+  run_until(1000, true);
+  run_until(4950, false);
+  run_until(9000, true);
+  run_until(9950, false);
+  EXPECT_EQ(retransmission_window(), ms(12'000));
+}
+
+TEST_F(ServiceStateTest, OutageThatTheLeaderAlsoReportsCountsOnce) {
+  for (const bool has_noticed : {true, false}) {
+    run_until(now + 1000, true);
+    run_until(now + 2950, !has_noticed);
+    service.on_reported_outage(time(now + 50), ms(3000));
+    EXPECT_EQ(retransmission_window(), ms(8000));
+  }
 }
 
 TEST_F(ServiceStateTest, AnnouncedContactEndsWithTheLeader) {

@@ -186,11 +186,11 @@ TEST_F(PopLedgerTest, LateCompletionOfReturnedPopIsNotSent) {
   EXPECT_EQ(receive_all(client), "");
 }
 
-TEST_F(PopLedgerTest, FailureOfAnotherClientDoesNotRedeliver) {
+TEST_F(PopLedgerTest, RefusalOfAnotherClientDoesNotRedeliver) {
   const auto client = pop();
   tcp::socket other = connect();
   send(other, "SET k v\r\n");
-  fail_next(Outcome::kNoLeader);
+  fail_next(Outcome::kRefused, "OOM the quota is used up");
   apply_reads();
   EXPECT_EQ(jobs_after_settlement(), "0");
 }

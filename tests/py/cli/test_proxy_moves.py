@@ -60,6 +60,10 @@ def restart_each(cluster: LocalCluster, wait_for_work: Callable[[], None]) -> No
         wait_for_work()
 
 
+def remove(cluster: LocalCluster, wait_for_work: Callable[[], None]) -> None:
+    cluster.remove_node(cluster.proxy().node())
+
+
 def restart_all(cluster: LocalCluster, wait_for_work: Callable[[], None]) -> None:
     cluster.kill_all()
     for node in cluster.ids:
@@ -70,7 +74,7 @@ def has_leader(cluster: LocalCluster, node: int) -> bool:
     return bool(cluster.status(node).leader)
 
 
-@pytest.mark.parametrize("fault", [kill, pause, restart_each, restart_all])
+@pytest.mark.parametrize("fault", [kill, pause, restart_each, remove, restart_all])
 def test_busy_clients_see_only_a_pause(
     cluster: LocalCluster, connect: Connect, fault: Callable[..., None]
 ) -> None:

@@ -1,8 +1,10 @@
 // Workers, a holder of locks and an impatient client behind the proxy.
 //
-// No job is lost unless the connection of its worker ends. A job that arrives after a move has left
-// its queue, and a job is no longer pending once its worker has written again. A lock that arrives
-// after a move has not expired. A client that has hung up before a move runs nothing after it.
+// No job is lost unless the connection of its worker ends. A job arrives twice only if a node has
+// failed or has failed a request, or if its stream has had five seconds to move. A job that arrives
+// after a move has left its queue, and a job is no longer pending once its worker has written
+// again. A lock that arrives after a move has not expired. A client that has hung up before a move
+// runs nothing after it.
 #include <algorithm>
 
 #include "kv/machine/saved_replies.hpp"
@@ -15,6 +17,18 @@ namespace {
 using std::chrono::milliseconds;
 
 constexpr milliseconds kProxiedSampleInterval(100);
+// A stream has five seconds to move. Allow for clock drift.
+constexpr milliseconds kMinMoveWait(4500);
+
+// Returns true if any node may have returned the pop of a stream without a wait.
+bool may_have_returned_at_once(const World& world, const Hosts& hosts, Instant since) {
+  // A clone does not know the connections of the original node.
+  return world.profile.clone_interval != Duration{} ||
+         std::ranges::any_of(hosts, [&](const auto& host) {
+           return host && (world.outages.has_failed(host->id(), since, Instant::max()) ||
+                           world.outages.has_failed_request(host->id(), since, Instant::max()));
+         });
+}
 
 bool is_pending_pop(const Host& host, const Bytes& job) {
   const kv::PendingPops& pending = host.state().keyspace().pending_pops();
@@ -69,14 +83,20 @@ Task ProxiedWorkloads::consume(RespClient& client, Bytes queue) {
       client.report(Check::kProxy, "BLPOP timed out early");
     if (response.items().empty()) continue;
     const Bytes job = to_text(response.items().back());
-    received_jobs_.insert(job);
-    // A node may return a pop whose reply is still on its way, but only after an outage.
+    if (const auto earlier = received_jobs_.find(job);
+        earlier != received_jobs_.end() && now() - earlier->second < kMinMoveWait &&
+        !may_have_returned_at_once(world_, hosts_, earlier->second))
+      client.report(Check::kProxy, fmt::format("{} returned before its stream could move", job));
+    received_jobs_[job] = sent;
+    // A node may return a pop whose reply is still on its way, but only after an outage or a failed
+    // request.
     const bool has_just_moved =
         connection->attached_at() > sent && connection->node() != nullptr &&
         connection->replier_attached_at() == connection->attached_at() &&
         now() - connection->attached_at() < Outages::kMinOutage &&
         connection->node()->host().is_serving() &&
-        connection->node()->host().replica().service().long_absence_ended_at() == Instant::min();
+        !world_.outages.has_failed_request(connection->node()->host().id(),
+                                           connection->attached_at(), now());
     if (const Host* host = newest_host();
         host != nullptr && has_just_moved && is_queued(*host, queue, job))
       client.report(Check::kProxy, fmt::format("received {}, which is still in its queue", job));

@@ -7,7 +7,6 @@
 #include <deque>
 #include <functional>
 #include <map>
-#include <set>
 #include <vector>
 
 #include "testing/sim/proxy/simulated_proxy.hpp"
@@ -68,9 +67,9 @@ class ProxiedWorkloads {
   std::vector<Task> tasks_;
   std::uint64_t last_value_ = 0;
   std::map<std::pair<kv::Database, Bytes>, List> lists_;
-  std::map<Bytes, Bytes> pushed_jobs_;  // the queue of each acknowledged job
-  std::set<Bytes> received_jobs_;
-  std::map<Bytes, int> unanswered_pops_;  // by queue; each may have taken one job
+  std::map<Bytes, Bytes> pushed_jobs_;      // the queue of each acknowledged job
+  std::map<Bytes, Instant> received_jobs_;  // when the last pop of each was sent
+  std::map<Bytes, int> unanswered_pops_;    // by queue; each may have taken one job
 };
 
 }  // namespace kvcluster::sim

@@ -78,8 +78,18 @@ void HostFrontend::observe_availability(Instant time) {
 }
 
 void HostFrontend::complete(replica::Completion&& completion) {
-  if (completion.outcome != replica::Completion::Outcome::kReplied || completion.reply.is_error())
-    failed_connections_.insert(frontend::connection_of(completion.id));
+  using enum replica::Completion::Outcome;
+  const std::uint64_t connection = frontend::connection_of(completion.id);
+  if (completion.outcome != kReplied || completion.reply.is_error())
+    failed_connections_.insert(connection);
+  const auto* const error = std::get_if<kv::ErrorReply>(&completion.reply.value);
+  if (completion.outcome != kReplied && connection != 0 &&
+      (error == nullptr || frontend::is_retryable(error->text))) {
+    const replica::ClientWait wait = clients_.client_wait(connection);
+    if (wait == replica::ClientWait::kOutage ||
+        (wait == replica::ClientWait::kElection && node::is_stopping(phase())))
+      host_.world_.outages.on_request_failed(host_.id(), host_.world_.scheduler.now());
+  }
   clients_.complete(std::move(completion));
 }
 

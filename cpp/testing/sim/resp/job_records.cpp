@@ -40,7 +40,8 @@ Task RespWorkloads::record_jobs(RespClient& consumer, RespClient& recorder, Host
     const Instant contact = world_.outages.last_contact(host.id());
     const bool is_outage = now() - contact > Outages::kMinOutage || consumer.stream()->has_exited();
     // A follower that does not forward refuses the record even after the outage has ended.
-    if (response.is_error("READONLY")) continue;
+    // "`OOM` and other refusals return nothing".
+    if (response.is_error("READONLY") || response.is_error("OOM")) continue;
     if (!response.ok() && contact < due && is_outage) jobs_.on_dropped(consumer);
   }
 }

@@ -47,7 +47,8 @@ std::ptrdiff_t Jobs::final_deliveries(const Job& job) const {
     if (world_.invariants.members().find(NodeId(delivery.node)) == nullptr) return false;
     const Instant end = std::min(delivery.final_at, world_.scheduler.now());
     return delivery.is_followed_by_write ||
-           !world_.outages.had_outage(delivery.node, delivery.requested_at, end);
+           (!world_.outages.had_outage(delivery.node, delivery.requested_at, end) &&
+            !world_.outages.has_failed_request(delivery.node, delivery.requested_at, end));
   });
 }
 

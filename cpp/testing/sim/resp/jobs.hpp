@@ -1,8 +1,9 @@
 // Checks the promise for the elements of blocking pops (docs/guides/job-queues.md).
 //
 // An acknowledged element is lost only if its reply was sent to a client that had not hung up. It
-// comes twice only if a node that delivered it had an outage before the pop was final. A job that
-// its worker could not record because of that outage must come again.
+// comes twice only if a node that delivered it had an outage before the pop was final, or failed "a
+// request of a connected Redis client for lack of a leader, or with an unknown outcome". A job that
+// its worker could not record because of an outage must come again.
 //
 // Not thread-safe.
 #pragma once
@@ -28,7 +29,7 @@ class Jobs {
   void on_pop_sent(const RespClient& client);
   void on_received(const RespClient& client, const Bytes& value);
   // From now on, the client may rely on the last pop of its connection, unless its node has had an
-  // outage since that pop.
+  // outage or failed a request since that pop.
   void on_pop_final(const RespClient& client);
   // Like on_pop_final(), but the pop is final even after an outage.
   void on_write_succeeded(const RespClient& client);

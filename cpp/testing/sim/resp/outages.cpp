@@ -41,6 +41,18 @@ bool Outages::was_cut_off(std::uint8_t node, Instant since, Instant until) const
   });
 }
 
+bool Outages::is_in_retransmission_window(std::uint8_t node, Instant time) const {
+  Duration length{};
+  Instant window_end{};
+  for (const Silence& silence : nodes_[node].silences) {
+    if (silence.begin > time) break;
+    if (silence.end - silence.begin <= kMinOutage) continue;
+    length = (silence.begin > window_end ? Duration{} : length) + (silence.end - silence.begin);
+    window_end = silence.end + 2 * length + std::chrono::seconds(2);
+  }
+  return time <= window_end;
+}
+
 void Outages::on_disk_resumed(std::uint8_t node, Instant now) {
   for (Silence& hang : nodes_[node].disk_hangs) hang.end = std::min(hang.end, now);
 }
@@ -79,6 +91,12 @@ Duration Outages::absence_limit() const {
 bool Outages::has_failed(std::uint8_t node, Instant begin, Instant end) const {
   return std::ranges::any_of(nodes_[node].failures,
                              [&](Instant failure) { return begin <= failure && failure <= end; });
+}
+
+bool Outages::has_failed_request(std::uint8_t node, Instant begin, Instant end) const {
+  const std::vector<Instant>& times = nodes_[node].failed_requests;
+  const auto first = std::ranges::lower_bound(times, begin);
+  return first != times.end() && *first <= end;
 }
 
 // Silences that follow each other closely count together, because a late message can interrupt a

@@ -30,6 +30,11 @@ class Outages {
 
   // Called when the node closes all connections, because it exits or discards its data.
   void on_failure(std::uint8_t node, Instant now) { nodes_[node].failures.push_back(now); }
+  // Called when the node fails a request of a connected Redis client for lack of a leader, or with
+  // an unknown outcome.
+  void on_request_failed(std::uint8_t node, Instant now) {
+    nodes_[node].failed_requests.push_back(now);
+  }
   // Called when a leader receives a Raft message of its term from `member`.
   void on_message(std::uint8_t leader, const raft::Configuration& members, std::uint8_t member,
                   Instant now, bool needs_snapshot = false);
@@ -62,6 +67,11 @@ class Outages {
 
   // Returns true if the node heard no majority for over kMinOutage, at some time in this period.
   [[nodiscard]] bool was_cut_off(std::uint8_t node, Instant since, Instant until) const;
+  // Returns true if `time` is within twice the combined length of the node's last consecutive
+  // outages, plus two seconds, of their end.
+  [[nodiscard]] bool is_in_retransmission_window(std::uint8_t node, Instant time) const;
+  [[nodiscard]] bool has_failed(std::uint8_t node, Instant begin, Instant end) const;
+  [[nodiscard]] bool has_failed_request(std::uint8_t node, Instant begin, Instant end) const;
 
   // A node measures its outages with its own clock, and learns of them late. These two return true
   // if the node has failed between `begin` and `end`, or may have acted on an outage in that time.
@@ -89,6 +99,7 @@ class Outages {
     std::vector<Silence> disk_hangs;
     std::vector<Silence> pauses;
     std::vector<Instant> failures;
+    std::vector<Instant> failed_requests;
   };
   // This element of nodes_ is silent while no leader hears from a majority.
   static constexpr std::uint8_t kCluster = 0;
@@ -97,7 +108,6 @@ class Outages {
   static constexpr std::uint8_t kWorkingMajority = 8;
 
   void on_contact(std::uint8_t node, Instant now);
-  [[nodiscard]] bool has_failed(std::uint8_t node, Instant begin, Instant end) const;
   [[nodiscard]] std::vector<Silence> silences_around(std::uint8_t node, Instant begin,
                                                      Instant end) const;
   [[nodiscard]] bool may_exceed(Duration measured, Duration limit) const;

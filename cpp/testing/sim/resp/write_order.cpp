@@ -132,11 +132,13 @@ std::optional<std::string> WriteOrder::why_forbidden(const Write& write) const {
 
   // The client's kernel still had the write and the hang-up when an outage of the node ended. If
   // the node still heard a majority, the fault was one of "the path between the client and its
-  // node".
+  // node". "TCP retransmits the write more than twice the outage's length, plus two seconds, after
+  // its end."
   const Duration min_outage =
       std::max(Outages::kMinOutage, world_.profile.replica.raft.heartbeat_interval * 5 / 2);
   const std::optional<Instant> resent_at = write.stream->retransmitted_at(write.element);
   if (resent_at > write.abandoned_at && outages.was_cut_off(node, write.sent_at, *resent_at) &&
+      outages.is_in_retransmission_window(node, *resent_at + kOrderTolerance) &&
       hang_up_arrived_at - *resent_at <= 4 * world_.profile.latency_min &&
       longest_delay(write, write.sent_at, *resent_at) > min_outage + kOrderTolerance)
     return "its hang-up arrived one round trip after it";

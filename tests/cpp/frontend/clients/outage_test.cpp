@@ -1,4 +1,6 @@
 // What an outage or an absence does to connections and to their unconfirmed pops.
+#include <fmt/format.h>
+
 #include <algorithm>
 
 #include "frontend/clients_fixture.hpp"
@@ -102,7 +104,8 @@ TEST_F(Outage, WriteDoesNotWaitAfterTheFailureOfAnotherNode) {
   EXPECT_EQ(call(client, "SET k v"), "OK");
 }
 
-TEST_F(Outage, InputWaitsAtMost200MsAndOnlyForTwoMinutes) {
+TEST_F(Outage, InputWaitsAtMost200MsAndOnlyWhileItMayBeARetransmission) {
+  view.service_state = replica::ServiceState({}, view.time);
   TestClient& distant = connect();
   TestClient& idle = connect();
   distant.round_trip = idle.round_trip = seconds(1);
@@ -112,7 +115,7 @@ TEST_F(Outage, InputWaitsAtMost200MsAndOnlyForTwoMinutes) {
   run();
   advance(milliseconds(200));
   EXPECT_EQ(call("GET k"), "a");
-  for (int i = 0; i < 1210; ++i) {
+  for (int i = 0; i < 90; ++i) {
     advance(milliseconds(100));
     static_cast<void>(view.service());  // records the contact
     view.service_state.check(view.time);
@@ -383,29 +386,26 @@ TEST_F(UnconfirmedPop, IsReturnedAfterALongAbsence) {
   EXPECT_EQ(jobs_after_recovery(), "[x]");
 }
 
-TEST_F(UnconfirmedPop, IsReturnedIfAnOutageFailsAWriteOnAnotherConnection) {
-  for (const Outcome outcome : {Outcome::kNoLeader, Outcome::kUncertain, Outcome::kRefused}) {
+// A short request timeout can end before the node notices its outage.
+TEST_F(UnconfirmedPop, IsReturnedIfARequestOfAnotherConnectionFails) {
+  for (const Outcome outcome :
+       {Outcome::kNoLeader, Outcome::kUncertain, Outcome::kNotLeader, Outcome::kRefused}) {
     TestClient& popper = outcome == Outcome::kNoLeader ? worker : connect_with("BLPOP jobs 0");
     holds_requests = true;
-    lose_majority();
     connect_with("SET done 1");
-    while (!held.empty()) complete(outcome);
+    complete(outcome,
+             outcome == Outcome::kRefused ? kv::Reply::error("TRYAGAIN timed out") : kv::Reply());
     EXPECT_EQ(jobs_after_recovery(), "[x]");
     EXPECT_FALSE(popper.is_open);
   }
 }
 
-TEST_F(UnconfirmedPop, ReturnsWithoutAPopThatIsNotDueYet) {
+TEST_F(UnconfirmedPop, IsNotReturnedIfTheQuotaRefusesAWrite) {
   lose_majority();
-  release();
-  TestClient& later = connect();
-  EXPECT_EQ(call(later, "RPUSH other y; BLPOP other 0"), "1 [other y]");
-  holds_requests = true;
-  connect_with("SET done 1");
-  while (!held.empty()) complete(Outcome::kUncertain);
-  EXPECT_EQ(jobs_after_recovery(), "[x]");
-  EXPECT_FALSE(worker.is_open);
-  EXPECT_EQ(call(later, "LLEN other"), "0");
+  connect_with("RPUSH jobs y");
+  while (!held.empty()) complete(Outcome::kRefused, kv::Reply::error("OOM the quota is used up"));
+  EXPECT_EQ(jobs_after_recovery(), "[]");
+  EXPECT_TRUE(worker.is_open);
 }
 
 TEST_F(UnconfirmedPop, IsNotReturnedIfTheWriteOfAnotherClientIsDropped) {
@@ -431,14 +431,6 @@ TEST_F(UnconfirmedPop, IsNotReturnedIfAClientThatChoosesItsNodeFails) {
   EXPECT_EQ(jobs_after_recovery(), "[]");
 }
 
-TEST_F(UnconfirmedPop, IsReturnedIfAWriteFailsBeforeTheOutageIsDetected) {
-  view.set_leader(0);
-  advance(seconds(1));
-  connect_with("SET done 1");
-  while (!held.empty()) complete(Outcome::kNoLeader);
-  EXPECT_EQ(jobs_after_recovery(), "[x]");
-}
-
 TEST_F(UnconfirmedPop, IsNotReturnedBecauseTheNodeStops) {
   view.set_leader(0);
   view.node_status.phase = node::Phase::kTransferring;
@@ -460,9 +452,9 @@ TEST_F(UnconfirmedPop, NoWriteSucceedsAfterItsReturn) {
 
 TEST_F(UnconfirmedPop, NextWriteRepeatsAFailedConfirmation) {
   call(worker, "SET done 1");
-  while (!held.empty()) complete(Outcome::kRefused, kv::Reply::error("TRYAGAIN"));
+  while (!held.empty()) complete(Outcome::kRefused, kv::Reply::error("OOM"));
   release();
-  EXPECT_EQ(call(worker, "SET done 1"), "-TRYAGAIN OK");
+  EXPECT_EQ(call(worker, "SET done 1"), "-OOM OK");
   be_away();
   EXPECT_EQ(jobs_after_recovery(), "[]");
 }
