@@ -45,6 +45,7 @@ py::handle exception_class(ErrorCode code) {
     case ErrorCode::kDiskFull:
     case ErrorCode::kVersionMismatch:
     case ErrorCode::kWrongIdentity:
+    case ErrorCode::kSuperseded:
       return types.storage_error;
     case ErrorCode::kCorruption:
       return types.corruption;

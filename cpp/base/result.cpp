@@ -20,6 +20,8 @@ std::string_view to_string(ErrorCode code) {
       return "version mismatch";
     case ErrorCode::kWrongIdentity:
       return "wrong identity";
+    case ErrorCode::kSuperseded:
+      return "superseded";
     case ErrorCode::kBusy:
       return "busy";
     case ErrorCode::kUnavailable:

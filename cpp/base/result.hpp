@@ -20,6 +20,7 @@ enum class ErrorCode : std::uint8_t {
   kCorruption,       // stored or received data is malformed or fails its checksum
   kVersionMismatch,  // unsupported format or protocol version
   kWrongIdentity,    // belongs to another node or another cluster
+  kSuperseded,       // belongs to a cluster that a recovery has replaced
   kBusy,             // locked by another process
   kUnavailable,      // no quorum or no leader; definitely not applied
   kTimeout,          // outcome unknown

@@ -254,6 +254,8 @@ void PeerLink::Impl::process_greeting(std::size_t size) {
     if (refusal->code == wire::RefusalCode::kTryAgain) {
       return on_refused({ErrorCode::kBusy, refusal->message});
     }
+    if (refusal->code == wire::RefusalCode::kSuperseded)
+      return on_refused({ErrorCode::kSuperseded, refusal->message});
     const bool removed = refusal->code == wire::RefusalCode::kRemoved;
     return on_refused(
         {removed ? ErrorCode::kNotFound : ErrorCode::kWrongIdentity, refusal->message});

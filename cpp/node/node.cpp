@@ -45,6 +45,13 @@ Phase Node::phase() const {
 replica::Health Node::diagnose() const {
   if (failure_) return {false, "the node has failed: " + failure_->message()};
   if (const auto& peer = ports_.peers.local().fenced_by()) {
+    if (!ports_.peers.local().is_alone()) {
+      return {false, fmt::format(
+                         "'kvcluster recover' has replaced this node's cluster by the one at {}. "
+                         "This node keeps its old data. To serve it again, stop the recovered "
+                         "cluster, delete the file {} in the data directory, and restart this node",
+                         *peer, storage::Store::kFenceFile)};
+    }
     return {false,
             fmt::format("this node formed a cluster of its own, but the node at {0} counts it as a "
                         "member of another cluster. If this node lost its disk, move its data "

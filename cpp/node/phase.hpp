@@ -17,7 +17,7 @@ enum class Phase : std::uint8_t {
   kBootstrapping,  // empty and waiting to form or join a cluster
   kServing,
   kRepairing,     // refetching a corrupt or diverged log and state from the peers
-  kFenced,        // a single node that another cluster counts as its member; needs an operator
+  kFenced,        // another cluster has taken the place of this one; needs an operator
   kTransferring,  // shutdown: serving until leadership is transferred
   kDraining,      // shutdown: disconnecting clients in groups
   kStopping,      // shutdown: finishing the requests in flight

@@ -258,6 +258,9 @@ Status offer_backup(BytesView backup, storage::Store& store, const Ports& ports)
   ports.peers.local().set_backup_end(last.index);
   ports.peers.formation().use_backup({genesis->cluster_id, last, std::max(wall_us, *min_revision)},
                                      state->hash.key(), store.identity().level);
+  const auto is_recovered = store.is_recovered();
+  KV_TRY(is_recovered);
+  if (*is_recovered) ports.peers.formation().supersede_predecessor();
   ports.log.info(fmt::format("the data directory holds a backup at index {}. A new cluster starts "
                              "from it once the other members are up with empty directories",
                              last.index.value()),

@@ -172,6 +172,12 @@ Result<std::optional<WallMillis>> Store::resume_time() const {
   return read_resume_time(directory_->disk());
 }
 
+Result<bool> Store::is_recovered() const {
+  const auto names = directory_->disk().list("");
+  KV_TRY(names);
+  return std::ranges::count(*names, "RECOVERED") > 0;
+}
+
 Status Store::fence(const std::string& peer) {
   return replace_file(directory_->disk(), kFenceFile, peer);
 }

@@ -74,6 +74,8 @@ class Store {
   [[nodiscard]] Result<Index> min_revision() const;
   // Returns the wall clock time from which the TTLs of a restored backup continue, if one was set.
   [[nodiscard]] Result<std::optional<WallMillis>> resume_time() const;
+  // Returns true if `kvcluster recover` has made this directory.
+  [[nodiscard]] Result<bool> is_recovered() const;
   // Fails with kBusy if the path no longer refers to the opened directory, e.g. after a mount.
   [[nodiscard]] Status check_not_replaced() const { return directory_->check_not_replaced(); }
   // Durably records the cluster ID. Errors: kWrongIdentity if a different ID is already stored.
@@ -83,7 +85,7 @@ class Store {
   // Errors: kVersionMismatch if this binary does not support `level`.
   [[nodiscard]] Status set_level(FeatureLevel level);
 
-  // Durably records that the member at address `peer` counts this node as part of another cluster.
+  // Durably records that the node at address `peer` has shown that this one must not serve.
   [[nodiscard]] Status fence(const std::string& peer);
   // Returns the argument of fence(), unless an operator has deleted the file.
   [[nodiscard]] Result<std::optional<std::string>> fenced_by() const;

@@ -80,7 +80,7 @@ Result<Refusal> decode_refusal(BytesView body) {
   const std::uint8_t code = decoder.u8();
   const BytesView message = decoder.bytes();
   if (!decoder.finished() || code < static_cast<std::uint8_t>(RefusalCode::kWrongIdentity) ||
-      code > static_cast<std::uint8_t>(RefusalCode::kRemoved) ||
+      code > static_cast<std::uint8_t>(RefusalCode::kSuperseded) ||
       message.size() > kMaxRefusalMessageBytes) {
     return fail(ErrorCode::kCorruption, "malformed refusal");
   }
@@ -113,6 +113,8 @@ RefusalCode refusal_code(ErrorCode code) {
       return RefusalCode::kMalformed;
     case ErrorCode::kNotFound:
       return RefusalCode::kRemoved;
+    case ErrorCode::kSuperseded:
+      return RefusalCode::kSuperseded;
     default:
       return RefusalCode::kTryAgain;
   }

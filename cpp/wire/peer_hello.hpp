@@ -30,7 +30,8 @@ enum class RefusalCode : std::uint8_t {
   kVersion = 2,        // unsupported version
   kTryAgain = 3,       // temporary condition
   kMalformed = 4,
-  kRemoved = 5,  // the leader reports that the node is no longer a member
+  kRemoved = 5,     // the leader reports that the node is no longer a member
+  kSuperseded = 6,  // a recovery has replaced the cluster; only for peers that support level 7
 };
 
 struct Refusal {

@@ -211,7 +211,8 @@ std::string Bootstrap::wait_reason() const {
         "the cluster is not formed yet: all {} initial members are required, but node(s) {} cannot "
         "be reached{}",
         options_.members.size(), format_ids(missing),
-        options_.predecessor ? "" : ". If they already have a cluster, this node will join it");
+        options_.predecessor ? ". They need empty data directories"
+                             : ". If they already have a cluster, this node will join it");
   }
   const NodeId creator = restored.empty() ? options_.members.front().id : restored.front();
   if (creator != options_.self) {

@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "base/check.hpp"
+#include "base/cluster_lineage.hpp"
 
 namespace kvcluster::node {
 namespace {
@@ -32,6 +33,11 @@ void Formation::use_backup(const replica::Predecessor& backup, const HashKey& ha
   options_.predecessor = backup;
   options_.new_hash_key = hash_key;
   options_.min_level = level;
+}
+
+void Formation::supersede_predecessor() {
+  options_.new_cluster_id =
+      recovered_cluster_id(options_.predecessor->cluster_id, options_.new_cluster_id);
 }
 
 void Formation::start(Instant now, const raft::Incarnation& incarnation,

@@ -22,6 +22,11 @@ class Formation {
 
   // Makes the new cluster start from a restored backup. Call it before start().
   void use_backup(const replica::Predecessor& backup, const HashKey& hash_key, FeatureLevel level);
+  // Gives the new cluster an ID that supersedes the backup's (base/cluster_lineage.hpp). Call it
+  // between use_backup() and start().
+  void supersede_predecessor();
+  // The ID that the cluster gets if this node creates it.
+  [[nodiscard]] const replica::ClusterId& new_cluster_id() const { return options_.new_cluster_id; }
   void start(Instant now, const raft::Incarnation& incarnation, const std::string& peer_address);
   void finish() { bootstrap_.reset(); }
   [[nodiscard]] bool active() const { return bootstrap_.has_value(); }

@@ -92,7 +92,8 @@ class LocalMember {
   [[nodiscard]] bool is_unused() const { return unused_; }
   void set_unused(bool unused) { unused_ = unused; }
   [[nodiscard]] bool is_restored() const { return genesis_ && genesis_->predecessor; }
-  // The address of a peer that has shown this node to be a second cluster (admission.hpp).
+  // The address of the peer that has stopped this node from serving. If is_alone(), this node is a
+  // second cluster (admission.hpp). Otherwise that peer's cluster has superseded this one.
   [[nodiscard]] const std::optional<std::string>& fenced_by() const { return fenced_by_; }
   void fence(const std::string& peer) {
     if (!fenced_by_) fenced_by_ = peer;

@@ -7,6 +7,7 @@
 #include <variant>
 
 #include "base/check.hpp"
+#include "base/cluster_lineage.hpp"
 #include "base/mutant.hpp"
 #include "node/peers/admission.hpp"
 
@@ -52,6 +53,16 @@ Status refuse_if_unused(const LocalMember& local, const replica::Hello& hello) {
                           "--join. An empty node joins it only if all the other nodes that it "
                           "lists are reachable and empty",
                           local.id().value()));
+}
+
+Status check_not_fenced(const LocalMember& local) {
+  if (!local.fenced_by()) return {};
+  return fail(ErrorCode::kWrongIdentity,
+              fmt::format("node {} has {}", local.id().value(),
+                          local.is_alone() ? "formed a second cluster and stopped serving. Start "
+                                             "it with --join and an empty data directory"
+                                           : "stopped serving, because 'kvcluster recover' has "
+                                             "replaced its cluster"));
 }
 
 // Whether the sender has neither a cluster nor a backup.
@@ -197,6 +208,10 @@ void Peers::link_refused(Instant now, NodeId id, const Error& reason) {
   Peer* const peer = table_.find(id);
   if (peer == nullptr) return;
   if (probe_.asks(id)) return probe_.on_answer(id, reason.code == ErrorCode::kBusy);
+  if (reason.code == ErrorCode::kSuperseded && local_.replica() != nullptr) {
+    const raft::Member* const member = local_.replica()->core().configuration().find(id);
+    if (member != nullptr) local_.fence(member->address);
+  }
   if (reason.code == ErrorCode::kNotFound) removal_.received(now, id);
   if (std::exchange(peer->ask_to_join, false))
     return formation_.on_join_reply(fmt::format("node {}", id.value()), reason.context);
@@ -255,12 +270,8 @@ Status Peers::inbound_up(Instant now, const replica::Hello& hello) {
       local_.fence(hello.peer_address);
     }
   }
-  if (local_.fenced_by()) {
-    return fail(ErrorCode::kWrongIdentity,
-                fmt::format("node {} has formed a second cluster and stopped serving. Start it "
-                            "with --join and an empty data directory",
-                            local_.id().value()));
-  }
+  KV_TRY(check_not_superseded(hello));
+  KV_TRY(check_not_fenced(local_));
   KV_TRY(refuse_if_unused(local_, hello));
   if (hello.to == kNoNode && ClusterProbe::is_question(hello) && formation_.active() &&
       is_empty(local_.hello_for(hello.from)))
@@ -320,6 +331,7 @@ void Peers::alive(Instant now, NodeId id) {
 Status Peers::received(Instant now, NodeId from, std::vector<replica::PeerMessage> messages) {
   Peer* const peer = table_.find(from);
   if (peer == nullptr) return {};
+  KV_TRY(check_not_fenced(local_));  // so that it completes no majority
   if (local_.replica() == nullptr) {
     for (const replica::PeerMessage& message : messages) {
       const auto* const offer = std::get_if<replica::GenesisOffer>(&message);
@@ -365,6 +377,22 @@ Status Peers::discover(const replica::Hello& hello) {
   }
   handler_.on_member_found(hello.from, hello.peer_address);
   return {};
+}
+
+// Only the answer to its own call stops an old member, so the recovered node must have a member's
+// address. A recovery that is tried elsewhere on a copy stops nobody.
+Status Peers::check_not_superseded(const replica::Hello& hello) {
+  const std::string own =
+      replica::to_hex(formation_.active() ? formation_.new_cluster_id() : local_.cluster_id());
+  if (!supersedes(own, replica::to_hex(hello.cluster_id))) return {};
+  std::string reason = fmt::format(
+      "node {} still has the data of cluster {}, which 'kvcluster recover' has replaced. Stop it, "
+      "and see docs/runbooks/lost-quorum.md#if-old-members-return",
+      hello.from.value(), replica::to_hex(hello.cluster_id));
+  if (superseded_.size() < raft::kMaxMembers && superseded_.insert(hello.from).second)
+    handler_.on_refused(hello.from, "this node", reason);
+  const bool knows_code = hello.levels.newest >= kSeventhLevel;
+  return fail(knows_code ? ErrorCode::kSuperseded : ErrorCode::kWrongIdentity, std::move(reason));
 }
 
 Status Peers::check_not_clone(Peer& peer, const replica::Hello& hello) {

@@ -60,7 +60,7 @@ class Peers {
   void link_lost(Instant now, NodeId id, const std::string& reason);
   // The link continues on a new connection, and has lost the messages that were in flight.
   void link_replaced(Instant now, NodeId id);
-  // The code kNotFound means that a leader considers this node removed.
+  // The code kNotFound means that a leader considers this node removed. kSuperseded fences it.
   void link_refused(Instant now, NodeId id, const Error& reason);
 
   // The same for the link to a join address, which is always refused. Its Hello is either a join
@@ -108,6 +108,7 @@ class Peers {
   [[nodiscard]] bool should_ask_to_join(const Contact& contact, const Error& refusal) const;
   // Adds the peer to the table if it may be a member that this node has not heard of.
   [[nodiscard]] Status discover(const replica::Hello& hello);
+  [[nodiscard]] Status check_not_superseded(const replica::Hello& hello);
   [[nodiscard]] Status check_not_clone(Peer& peer, const replica::Hello& hello);
   [[nodiscard]] Status check_hello(Instant now, const Peer& peer, const replica::Hello& hello);
   // Checks the Hello, and records either it or the refusal.
@@ -132,6 +133,7 @@ class Peers {
   UnknownPeers unknown_;
   RemovalNotice removal_;
   std::set<NodeId> lost_;
+  std::set<NodeId> superseded_;  // the old members whose refusal has been reported
 };
 
 }  // namespace kvcluster::node

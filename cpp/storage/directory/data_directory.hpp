@@ -4,7 +4,7 @@
 //   LOCK           locked with flock() by the running process, and contains its PID
 //   identity       node and cluster IDs, written last when the directory is created
 //   CURRENT        name of the active checkpoint directory
-//   FENCED         exists if another cluster counts this node as its member
+//   FENCED         exists if a peer has shown that this node must not serve
 //   MEMBERS        peers to contact if both the log and the checkpoint are corrupt
 //   checkpoint-N/  LMDB environment
 //   wal/           write-ahead log segments

@@ -24,6 +24,9 @@ from kvcluster.errors import Corruption, KvError
 from kvcluster.native.backup import BackupInfo, new_directory
 from kvcluster.text import wording
 
+# With this file, the new cluster supersedes the old one. A restored cluster does not.
+_RECOVERED = "RECOVERED"
+
 
 @dataclass(frozen=True, slots=True)
 class DirectoryInfo:
@@ -208,6 +211,7 @@ def recover(
     """Creates the first data directory of a new cluster from the newest surviving directory.
 
     The old directories are not changed. Start the new cluster as after `restore_backup`.
+    Proxies change to it, and old members stop serving once they reach one of its nodes.
 
     Args:
         directories: All surviving directories.
@@ -234,6 +238,7 @@ def recover(
         if dumps := b"".join(file.read_bytes() for file in lists if file.exists()):
             replace_file(Path(data_dir, OWN_DUMPS), dumps)
         copy_password_history((each.path for each in directories), Path(data_dir))
+        replace_file(Path(data_dir, _RECOVERED), b"")
         restore.finish()
 
 

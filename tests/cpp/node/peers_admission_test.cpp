@@ -4,6 +4,7 @@
 
 #include <chrono>
 
+#include "base/cluster_lineage.hpp"
 #include "node/peers/admission.hpp"
 #include "node/peers_fixture.hpp"
 
@@ -43,6 +44,41 @@ TEST_F(PeersTest, RestoredGrownAndShrunkClustersAreNotFenced) {
   EXPECT_FALSE(is_fenced({.configuration = cluster.at(1).core().configuration()}, single));
   alone.predecessor = {make_id(7), {Term(4), Index(70)}};
   EXPECT_FALSE(is_fenced(alone, single));
+}
+
+TEST_F(PeersTest, RecoveredClusterTellsOnlyItsPredecessorToStop) {
+  const replica::ClusterId recovered = recovered_cluster_id(make_id(7), make_id(1));
+  std::ignore = peers->joined(now(), recovered, replica::Genesis{}, cluster.at(1), false);
+  replica::Hello old = hello(2, make_id(7));
+  for (int dial = 0; dial < 2; ++dial)
+    EXPECT_EQ(peers->inbound_up(now(), old).error().code, ErrorCode::kSuperseded);
+  EXPECT_THAT(events, ElementsAre("refused by this node 2"));
+  old.levels.newest = kSixthLevel;
+  EXPECT_EQ(peers->inbound_up(now(), old).error().code, ErrorCode::kWrongIdentity);
+  EXPECT_EQ(peers->inbound_up(now(), hello(2, make_id(8))).error().code, ErrorCode::kWrongIdentity);
+}
+
+TEST_F(PeersTest, WaitingNodeStopsOldMembersAfterARecoveryButNotAfterARestore) {
+  peers->formation().use_backup({make_id(7), {Term(4), Index(70)}}, {5}, kFirstLevel);
+  EXPECT_TRUE(peers->inbound_up(now(), hello(2, make_id(7))));
+  peers->formation().supersede_predecessor();
+  EXPECT_EQ(peers->inbound_up(now(), hello(3, make_id(7))).error().code, ErrorCode::kSuperseded);
+}
+
+TEST_F(PeersTest, SupersededMemberLeavesItsOtherPeers) {
+  join();
+  connect(hello(2, make_id(1)));
+  peers->link_refused(now(), NodeId(3), {ErrorCode::kSuperseded, "replaced"});
+  EXPECT_TRUE(peers->local().fenced_by());
+  EXPECT_FALSE(peers->received(now(), NodeId(2), {}));
+  EXPECT_THAT(peers->inbound_up(now(), hello(2, make_id(1))).error().context,
+              HasSubstr("'kvcluster recover' has replaced its cluster"));
+}
+
+TEST_F(PeersTest, CallFromARecoveredCopyStopsNobody) {
+  join();
+  EXPECT_FALSE(peers->inbound_up(now(), hello(3, recovered_cluster_id(make_id(1), make_id(5)))));
+  EXPECT_FALSE(peers->local().fenced_by());
 }
 
 // The member's incarnation was committed while this node was offline. The member may have the

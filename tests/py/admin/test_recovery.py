@@ -84,6 +84,33 @@ def test_lagging_survivor_serves_alone_and_grows(
         assert client.lrange("writes", 0, -1) == [b"replicated", b"alone"]
 
 
+def test_old_members_stop_at_the_recovered_node_until_that_is_undone(
+    start_cluster: StartCluster, tmp_path: Path
+) -> None:
+    cluster = start_cluster(faults=False)
+    fill(cluster)
+    cluster.kill_all()
+    cluster.data_dir(3).rename(tmp_path / "old")
+    recover([inspect_directory(tmp_path / "old")], cluster.data_dir(3))
+    for node in 3, 1, 2:
+        cluster.restart(node)
+    for node in 1, 2:
+        cluster.wait_for((cluster.data_dir(node) / "FENCED").exists, what="the marker")
+    cluster.kill_all()
+    cluster.restart(1)
+    status = cluster.status(1)
+    assert (status.phase, status.ready) == ("fenced", False)
+    assert "delete the file FENCED" in status.message
+
+    cluster.kill(1)
+    for node in 1, 2:
+        (cluster.data_dir(node) / "FENCED").unlink()
+        cluster.restart(node)
+    cluster.wait_for_leader()
+    with cluster.client() as client:
+        assert client.get("key-99") == b"99"
+
+
 def test_recovery_is_rejected_after_scale_down(start_cluster: StartCluster) -> None:
     cluster = start_cluster(faults=False)
     removed_dir = cluster.data_dir(3)
