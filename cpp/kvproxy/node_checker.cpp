@@ -6,6 +6,8 @@
 #include <chrono>
 #include <utility>
 
+#include "kvproxy/client_source.hpp"
+
 namespace kvcluster::kvproxy {
 namespace {
 
@@ -35,7 +37,7 @@ NodeChecker::NodeChecker(asio::io_context& io, proxy::NodeAddress node, ProxyTls
       tls_(io, tls, node_) {
   std::error_code error;
   const auto literal = asio::ip::make_address(node_.client.host, error);
-  error ? look_up() : void(address_ = literal);
+  error ? look_up() : void(address_ = effective_address(literal));
 }
 
 tcp::endpoint NodeChecker::client_endpoint() const { return {*address_, node_.client.port}; }
@@ -61,7 +63,7 @@ void NodeChecker::on_resolved(const std::error_code& error,
   if (error) lookup_error_ = proxy::printable_line(error.message());
   std::optional<asio::ip::address> best;
   for (const auto& entry : results) {
-    const asio::ip::address address = entry.endpoint().address();
+    const asio::ip::address address = effective_address(entry.endpoint().address());
     if (address == address_) return;
     if (!best || (address.is_v4() && !best->is_v4())) best = address;  // Nodes default to IPv4.
   }

@@ -34,8 +34,8 @@ std::error_code configure_node_socket(tcp::socket& socket) {
   return net::configure_socket(socket) ? std::error_code() : asio::error::connection_reset;
 }
 
-void NodeLink::connect(const tcp::endpoint& node) {
-  side_.socket.async_connect(node, [self = shared_from_this()](std::error_code error) {
+void NodeLink::connect(const tcp::endpoint& node, const Source& source) {
+  connect_from(source, side_.socket, node, [self = shared_from_this()](std::error_code error) {
     if (self->is_closed_) return;
     if (!error) error = configure_node_socket(self->side_.socket);
     if (error) return self->finish_connecting(error);

@@ -11,6 +11,7 @@
 #include <system_error>
 #include <vector>
 
+#include "kvproxy/client_source.hpp"
 #include "kvproxy/node_checker.hpp"
 #include "kvproxy/node_tls.hpp"
 #include "kvproxy/relay_side.hpp"
@@ -33,7 +34,7 @@ class NodeLink final : public wire::Link,
   NodeLink(asio::io_context& io, net::FlushQueue& flush_queue, NodeTls* tls)
       : Flushable(flush_queue), side_(io.get_executor()), tls_(tls) {}
 
-  void connect(const asio::ip::tcp::endpoint& node);
+  void connect(const asio::ip::tcp::endpoint& node, const Source& source);
   // Calls `done` later, once the link has connected or failed to.
   void await_connection(OnConnected done);
   // Returns true if a new stream may join the link.

@@ -51,13 +51,6 @@ std::size_t fit_file_limit(const ProxyOptions& options) {
   return possible;
 }
 
-bool exposes_local_node(const ProxyOptions& options) {
-  return !net::is_loopback(options.listen.host) &&
-         std::ranges::any_of(options.nodes, [](const proxy::NodeAddress& node) {
-           return net::is_loopback(node.client.host);
-         });
-}
-
 // The listener's advice names the flag of a node.
 std::unexpected<Error> listen_failure(Error error, std::string_view flag) {
   error.context = error.context.substr(0, error.context.find(", or correct --host"));
@@ -87,11 +80,6 @@ Status ProxyServer::run() {
   asio::signal_set signals(io_, SIGTERM, SIGINT);
   signals.async_wait([this](const std::error_code&, int) { io_.stop(); });
   counts_.limit = fit_file_limit(options_);
-  if (exposes_local_node(options_)) {
-    log_line(
-        "warning: remote clients will reach a node from a loopback address, so protected mode "
-        "does not stop them. Give the nodes a password");
-  }
   KV_TRY(listen());
   for (NodeIndex node = 0; node < chooser_.size(); ++node) {
     checkers_.emplace_back(
@@ -181,22 +169,23 @@ void ProxyServer::admit(asio::ip::tcp::socket client) {
 
 void ProxyServer::connect(proxy::ClientId client, NodeIndex node) {
   relays_.at(client)->connect(checkers_[node].client_endpoint(), checkers_[node].tls(),
-                              [this, node](const auto& check) { return find_link(node, check); });
+                              std::bind_front(&ProxyServer::find_link, this, node));
 }
 
 std::shared_ptr<NodeLink> ProxyServer::find_link(NodeIndex node,
-                                                 const std::optional<std::string>& client_check) {
+                                                 const std::optional<std::string>& client_check,
+                                                 const Source& source) {
   const Instant now = monotonic_now();
   for (const SharedLink& each : links_) {
     if (each.epoch == proxy_.epoch() && each.client_check == client_check &&
-        each.link->is_usable(now))
+        each.source == source && each.link->is_usable(now))
       return each.link;
   }
   NodeChecker& checker = checkers_[node];
   auto link =
       std::make_shared<NodeLink>(io_, flush_queue_, client_check ? &checker.tls() : nullptr);
-  link->connect(checker.client_endpoint());
-  links_.push_back({node, proxy_.epoch(), client_check, link});
+  link->connect(checker.client_endpoint(), source);
+  links_.push_back({node, proxy_.epoch(), client_check, source, link});
   return link;
 }
 
@@ -211,13 +200,17 @@ void ProxyServer::remove_closed_relays() {
 
 net::HttpResponse ProxyServer::serve_status(BytesView path) {
   counts_.open = relays_.size();
-  if (path == "/") return {.body = proxy::status_text(chooser_, counts_)};
+  if (path == "/") {
+    const proxy::PageTime time{monotonic_now(), std::time(nullptr)};
+    return {.body = proxy::status_text(proxy_, counts_, tls_.status(), time),
+            .headers = "Refresh: 2\r\n"};
+  }
   if (path == "/livez" || (path == "/readyz" && chooser_.usable_nodes() > 0))
     return {.body = "ok\n"};
   if (path == "/readyz") return {.status = 503, .body = "no node is usable\n"};
   if (path == "/metrics") {
     return {.content_type = "text/plain; version=0.0.4; charset=utf-8",
-            .body = proxy::metrics_text(proxy_, counts_)};
+            .body = proxy::metrics_text(proxy_, counts_, tls_.status())};
   }
   return {.status = 404,
           .body = "not found; available endpoints: /, /metrics, /livez and /readyz\n"};

@@ -44,6 +44,7 @@ class ProxyServer final : private proxy::Ports {
     proxy::NodeIndex node = 0;
     std::uint64_t epoch = 0;
     std::optional<std::string> client_check;
+    Source source;
     std::shared_ptr<NodeLink> link;
   };
 
@@ -53,7 +54,8 @@ class ProxyServer final : private proxy::Ports {
   void admit(asio::ip::tcp::socket client);
   void remove_closed_relays();
   [[nodiscard]] std::shared_ptr<NodeLink> find_link(proxy::NodeIndex node,
-                                                    const std::optional<std::string>& client_check);
+                                                    const std::optional<std::string>& client_check,
+                                                    const Source& source);
   [[nodiscard]] net::HttpResponse serve_status(BytesView path);
 
   void connect(proxy::ClientId client, proxy::NodeIndex node) override;

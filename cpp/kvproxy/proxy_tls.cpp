@@ -110,7 +110,13 @@ std::unique_ptr<net::TlsChannel> ProxyTls::dial(const std::string& client_check,
   return (is_required ? contexts_.certified : contexts_.anonymous)->dial(host);
 }
 
+proxy::TlsStatus ProxyTls::status() const {
+  return {last_reason_,
+          !contexts_.servers.empty() && contexts_.servers.front()->expires_soon(now_seconds())};
+}
+
 void ProxyTls::log_passing_through(const std::string& reason) {
+  last_reason_ = reason;
   if (logged_reasons_.insert(reason).second) log_("cannot terminate TLS for " + reason);
 }
 

@@ -18,6 +18,7 @@
 #include "base/time.hpp"
 #include "net/certificate_tls.hpp"
 #include "net/file_watcher.hpp"
+#include "proxy/status_pages.hpp"
 
 namespace kvcluster::kvproxy {
 
@@ -43,6 +44,7 @@ class ProxyTls {
   [[nodiscard]] std::unique_ptr<net::TlsChannel> dial(const std::string& client_check,
                                                       std::string host) const;
 
+  [[nodiscard]] proxy::TlsStatus status() const;
   // Logs each reason once.
   void log_passing_through(const std::string& reason);
   // Logs at most one failure a minute.
@@ -66,6 +68,7 @@ class ProxyTls {
   Contexts contexts_;
   Instant next_failure_log_{};
   std::set<std::string> logged_reasons_;
+  std::string last_reason_;
 };
 
 }  // namespace kvcluster::kvproxy

@@ -63,16 +63,19 @@ void Relay::connect(const tcp::endpoint& node, NodeTls& node_tls, const FindLink
   auto done = [self = shared_from_this(), number = connections_](const std::error_code& error) {
     if (self->connections_ == number) self->on_connected(error);
   };
+  source_ = choose_source(client_.socket, node.address());
+  if (!source_)
+    return asio::post(client_.socket.get_executor(), std::bind_front(done, std::error_code()));
   is_stream_ = !is_unused_ || client_check_ || become_stream();
   if (!is_stream_) {
     awaits_first_byte_ = is_first && node_tls.offers_streams() && !client_.peek();
     if (awaits_first_byte_) return watch();
     node_.emplace(client_.socket.get_executor());
-    return node_->socket.async_connect(node, std::move(done));
+    return connect_from(*source_, node_->socket, node, std::move(done));
   }
   if (client_check_ && !node_tls.admits(*client_check_))
     return asio::post(client_.socket.get_executor(), std::bind_front(done, std::error_code()));
-  link_ = find_link(client_check_);
+  link_ = find_link(client_check_, *source_);
   channel_ = std::make_unique<Channel>(*this);
   link_->await_connection(std::move(done));
 }
@@ -136,6 +139,7 @@ void Relay::end_client_tls() {
 }
 
 void Relay::on_connected(const std::error_code& connect_error) {
+  if (!source_) return proxy_.on_not_admitted(id_, source_.error().context, monotonic_now());
   const std::error_code error =
       node_ && !connect_error ? configure_node_socket(node_->socket) : connect_error;
   const Status status = client_check_ ? node_tls_->admits(*client_check_) : Status();

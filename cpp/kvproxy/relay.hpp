@@ -31,7 +31,8 @@ namespace kvcluster::kvproxy {
 class Relay : public std::enable_shared_from_this<Relay> {
  public:
   // Takes the check that a TLS client has passed, or nullopt for a plaintext client.
-  using FindLink = std::function<std::shared_ptr<NodeLink>(const std::optional<std::string>&)>;
+  using FindLink =
+      std::function<std::shared_ptr<NodeLink>(const std::optional<std::string>&, const Source&)>;
 
   // Requires: `proxy`, `tls` and each `node_tls` exist whenever the io_context runs.
   Relay(proxy::Proxy& proxy, ProxyTls& tls, proxy::ClientId id, asio::ip::tcp::socket client);
@@ -74,6 +75,7 @@ class Relay : public std::enable_shared_from_this<Relay> {
   std::optional<RelaySide> node_;
   std::shared_ptr<NodeLink> link_;
   std::unique_ptr<Channel> channel_;
+  Result<Source> source_;
   NodeTls* node_tls_ = nullptr;
   std::optional<std::string> client_check_;  // set if the proxy ends the client's TLS
   std::unique_ptr<asio::steady_timer> handshake_timer_;

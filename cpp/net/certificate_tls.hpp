@@ -4,6 +4,7 @@
 // Thread-safety: thread-safe.
 #pragma once
 
+#include <algorithm>
 #include <chrono>
 #include <memory>
 #include <string>
@@ -41,6 +42,12 @@ class ServerTls {
   // The validity period of the certificate.
   [[nodiscard]] std::chrono::sys_seconds not_before() const { return not_before_; }
   [[nodiscard]] std::chrono::sys_seconds not_after() const { return not_after_; }
+  // Returns true in the last 14 days, or the last quarter of a short lifetime, and after the
+  // expiry.
+  [[nodiscard]] bool expires_soon(std::chrono::sys_seconds now) const {
+    const std::chrono::seconds period = std::chrono::days(14);
+    return not_after_ - now < std::min(period, (not_after_ - not_before_) / 4);
+  }
 
  private:
   explicit ServerTls(ssl_ctx_st* context) : context_(context) {}

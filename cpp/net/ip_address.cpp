@@ -46,6 +46,11 @@ bool is_loopback(const std::string& host) {
   return error ? host == "localhost" : address.is_loopback();
 }
 
+bool is_local_client(std::string_view endpoint) {
+  const auto parsed = parse_endpoint(endpoint);
+  return parsed && is_loopback(parsed->host) && parsed->host != kRemoteClientSource;
+}
+
 std::string source_address(std::string_view endpoint) {
   constexpr unsigned short kNetworkBits = 64;
   std::string_view host = endpoint.substr(0, endpoint.rfind(':'));

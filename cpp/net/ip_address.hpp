@@ -28,6 +28,13 @@ struct ListenHost {
 // Returns true for "localhost" and loopback addresses. Other names are not resolved.
 [[nodiscard]] bool is_loopback(const std::string& host);
 
+// A proxy connects from this loopback address for a client on another machine, if it cannot use a
+// real address (kvproxy/client_source.hpp). A node treats it as a remote one.
+inline constexpr const char* kRemoteClientSource = "127.255.255.254";
+
+// Returns true if the endpoint of a client, such as "127.0.0.1:41234", belongs to this machine.
+[[nodiscard]] bool is_local_client(std::string_view endpoint);
+
 // Returns the host part of an endpoint such as "10.0.0.7:41234". For IPv6, returns the network,
 // such as "2001:db8:1:2::/64", because a single machine can use any address in it.
 [[nodiscard]] std::string source_address(std::string_view endpoint);

@@ -412,6 +412,14 @@ Listener::~Listener() { impl_->stop(); }
 
 void Listener::set_max_clients(std::size_t clients) { impl_->options.max_clients = clients; }
 
+bool Listener::is_local_only() const {
+  return std::ranges::all_of(impl_->acceptors, [](const Acceptor& each) {
+    std::error_code ignored;
+    return each.socket.is_unix() ||
+           each.socket.acceptor.local_endpoint(ignored).address().is_loopback();
+  });
+}
+
 std::string Listener::describe() const {
   std::string text;
   for (const Acceptor& acceptor : impl_->acceptors) {

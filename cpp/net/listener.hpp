@@ -124,6 +124,8 @@ class Listener {
   [[nodiscard]] const Endpoint& address() const;
   // Returns the bound `tls_port`.
   [[nodiscard]] std::optional<std::uint16_t> tls_port() const;
+  // Returns true if all bound addresses are loopback addresses or Unix sockets.
+  [[nodiscard]] bool is_local_only() const;
   // Returns all bound addresses, such as "127.0.0.1:6379 127.0.0.1:6380/tls /run/redis.sock".
   [[nodiscard]] std::string describe() const;
   [[nodiscard]] const ListenerCounters& counters() const;

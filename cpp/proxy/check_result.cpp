@@ -21,6 +21,7 @@ std::optional<CheckResult> parse_readiness(BytesView response, bool is_final) {
   };
   result.offer = wire::parse_stream_offer(header(wire::kStreamOfferHeader));
   result.client_check = header("Kvcluster-Client-Certificates");
+  result.are_writes_stalled = header("Kvcluster-Writes") == "stalled";
   if (status.starts_with(" 200")) return result;
   const bool has_reason = status.starts_with(" 503") && !body.empty();
   result.outcome = Outcome::kNotReady;

@@ -27,6 +27,7 @@ struct CheckResult {
   Instant started_at{};
   std::optional<wire::StreamOffer> offer{};
   std::string client_check{};  // how the node verifies TLS clients, and empty if it has no TLS
+  bool are_writes_stalled = false;
 };
 
 inline constexpr std::size_t kMaxReadinessBytes = 4096;

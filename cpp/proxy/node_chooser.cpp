@@ -29,7 +29,7 @@ bool NodeChooser::Checks::failed_during(Instant begin, Instant end) const {
 }
 
 bool NodeChooser::Node::is_usable() const {
-  return readiness.is(Outcome::kPassed) && !client_port.is_failing();
+  return readiness.is(Outcome::kPassed) && !client_port.is_failing() && objection.empty();
 }
 
 // The kernel of a frozen node still accepts connections on both ports.
@@ -38,40 +38,54 @@ bool NodeChooser::Node::has_blocked_http_port() const {
          (readiness.is(Outcome::kRefused) || readiness.is(Outcome::kUnreachable));
 }
 
-NodeChooser::NodeChooser(const std::vector<NodeAddress>& nodes, Instant now) : started_at_(now) {
+NodeChooser::NodeChooser(const std::vector<NodeAddress>& nodes, Instant now)
+    : clusters_(nodes.size()), started_at_(now) {
   nodes_.reserve(nodes.size());
   for (const NodeAddress& address : nodes) nodes_.push_back({.address = address});
 }
 
 LogLines NodeChooser::on_readiness(NodeIndex node, CheckResult result, Instant now) {
+  const std::string old_cluster = clusters_.cluster();
+  clusters_.record(node, result);
+  for (NodeIndex each = 0; each < size(); ++each)
+    nodes_[each].objection = clusters_.objection(each);
+  if (result.are_writes_stalled && node == in_use_) history_.add("no write could commit", now, 0);
   nodes_[node].readiness.record(std::move(result), now);
-  return decide(node, now);
+  if (old_cluster.empty() || old_cluster == clusters_.cluster()) return decide(now);
+  const std::string change =
+      fmt::format("changed from cluster {} to cluster {}", old_cluster, clusters_.cluster());
+  history_.add(change, now);
+  LogLines log = decide(now);
+  log.insert(log.begin(), change);
+  return log;
 }
 
 LogLines NodeChooser::on_client_port(NodeIndex node, CheckResult result, Instant now) {
   nodes_[node].client_port.record(std::move(result), now);
-  return decide(node, now);
+  return decide(now);
 }
 
-LogLines NodeChooser::decide(NodeIndex changed, Instant now) {
+LogLines NodeChooser::decide(Instant now) {
   LogLines log;
   if (usable_nodes() > 0) usable_at_ = now;
-  log_state(changed, now, log);
+  if (usable_at_ && usable_nodes() == 0) history_.add("no node was usable", now, 0);
+  for (NodeIndex node = 0; node < size(); ++node) log_state(node, now, log);
   in_use_ ? consider_moving(now, log) : choose_first(now, log);
   return log;
 }
 
 LogLines NodeChooser::leave(std::vector<NodeIndex> excluded, std::string_view reason, Instant now) {
   LogLines log;
+  if (!in_use_) return log;
   excluded.push_back(*in_use_);
   if (const auto best = best_node(excluded, now); best && is_usable(*best))
-    move_to(*best, reason, log);
+    move_to(best, reason, now, log);
   return log;
 }
 
 void NodeChooser::log_state(NodeIndex index, Instant now, LogLines& log) {
   Node& node = nodes_[index];
-  if (!node.is_checked()) return;
+  if (!node.is_checked() || clusters_.is_pending(index)) return;
   const std::string reason = problem(index);
   std::string wording = reason;  // A reason may contain a counter or a duration.
   std::erase_if(wording, [](char c) { return c >= '0' && c <= '9'; });
@@ -123,18 +137,22 @@ void NodeChooser::consider_moving(Instant now, LogLines& log) {
   const Node& current = nodes_[*in_use_];
   if (current.is_usable()) return;
   const auto best = best_node({*in_use_}, now);
+  if (!current.objection.empty())
+    return move_to(best, "is not usable: " + problem(*in_use_), now, log);
   if (!best) return;
   const Node& next = nodes_[*best];
   const bool is_last_resort = is_long_outage(now) && next.has_blocked_http_port() &&
                               next.readiness.failed_during(started_at_, now) &&
                               !current.has_blocked_http_port();
   if (!current.client_port.is(Outcome::kRefused) && !has_failed(current) && !is_last_resort) return;
-  move_to(*best, "is not usable: " + problem(*in_use_), log);
+  move_to(best, "is not usable: " + problem(*in_use_), now, log);
 }
 
-void NodeChooser::move_to(NodeIndex next, std::string_view reason, LogLines& log) {
-  log.push_back(
-      fmt::format("using node {} instead of {}, which {}", name(next), name(*in_use_), reason));
+void NodeChooser::move_to(std::optional<NodeIndex> next, std::string_view reason, Instant now,
+                          LogLines& log) {
+  const std::string target = next ? "node " + name(*next) : "no node";
+  log.push_back(fmt::format("using {} instead of {}, which {}", target, name(*in_use_), reason));
+  history_.add(fmt::format("moved to {} from {}, which {}", target, name(*in_use_), reason), now);
   in_use_ = next;
   ++moves_;
 }
@@ -165,6 +183,7 @@ std::optional<NodeIndex> NodeChooser::best_node(const std::vector<NodeIndex>& ex
   for (NodeIndex index = 0; index < size(); ++index) {
     const Node& node = nodes_[index];
     if (std::ranges::count(excluded, index) > 0 || node.client_port.is_failing()) continue;
+    if (!node.objection.empty()) continue;
     if (node.is_usable()) return index;
     if (!blocked && allows_blocked && node.has_blocked_http_port()) blocked = index;
     // The node that was ready last is the most likely to take part in the election.
@@ -203,6 +222,7 @@ std::string NodeChooser::problem(NodeIndex node) const {
   if (client_port.is_failing())
     return fmt::format("its client port does not answer ({})", client_port.last->detail);
   if (!readiness.last) return "it has not been checked yet";
+  if (readiness.has_answer() && !nodes_[node].objection.empty()) return nodes_[node].objection;
   if (readiness.is(Outcome::kPassed)) return "";
   if (readiness.is(Outcome::kNotReady))
     return fmt::format("it is not ready ({})", readiness.last->detail);

@@ -7,6 +7,7 @@
 // - The node has failed its checks for a second while another one was usable.
 // - No node has been ready for 10 seconds, and the HTTP port of another node seems to be blocked.
 // - The node cannot serve a stream, and another one is usable.
+// - The node does not belong to the proxy's cluster (cluster_choice.hpp).
 //
 // The class has no clock and no randomness. It prefers the nodes in the order in which they are
 // given, so the caller shuffles them.
@@ -23,6 +24,8 @@
 #include "base/endpoint.hpp"
 #include "base/time.hpp"
 #include "proxy/check_result.hpp"
+#include "proxy/cluster_choice.hpp"
+#include "proxy/history.hpp"
 
 namespace kvcluster::proxy {
 
@@ -48,7 +51,7 @@ class NodeChooser {
 
   [[nodiscard]] LogLines on_readiness(NodeIndex node, CheckResult result, Instant now);
   [[nodiscard]] LogLines on_client_port(NodeIndex node, CheckResult result, Instant now);
-  // Moves to a usable node that is not in `excluded`, if there is one. Requires: a node is in use.
+  // Moves to a usable node that is not in `excluded`, if there is one.
   [[nodiscard]] LogLines leave(std::vector<NodeIndex> excluded, std::string_view reason,
                                Instant now);
 
@@ -56,10 +59,17 @@ class NodeChooser {
   [[nodiscard]] bool has_started() const;
   [[nodiscard]] std::optional<NodeIndex> node_in_use() const { return in_use_; }
   [[nodiscard]] std::uint64_t moves() const { return moves_; }
+  // The moves, and the periods without service.
+  [[nodiscard]] const History& history() const { return history_; }
+  // Requires: the node has been checked.
+  [[nodiscard]] const CheckResult& last_readiness(NodeIndex node) const {
+    return *nodes_[node].readiness.last;
+  }
 
   [[nodiscard]] std::size_t size() const { return nodes_.size(); }
   [[nodiscard]] std::string name(NodeIndex node) const;
-  // A node is usable if it is ready, and its client port is not known to fail.
+  // A node is usable if it is ready, has no other cluster, and its client port is not known to
+  // fail.
   [[nodiscard]] bool is_usable(NodeIndex node) const { return nodes_[node].is_usable(); }
   [[nodiscard]] std::size_t usable_nodes() const;
   [[nodiscard]] bool has_answered(NodeIndex node) const {
@@ -109,21 +119,24 @@ class NodeChooser {
     NodeAddress address;
     Checks readiness{};
     Checks client_port{};
+    std::string objection{};                      // of the ClusterChoice
     std::optional<std::string> logged_problem{};  // without digits, and empty if it was usable
     Instant logged_at{};
   };
 
-  [[nodiscard]] LogLines decide(NodeIndex changed, Instant now);
+  [[nodiscard]] LogLines decide(Instant now);
   void log_state(NodeIndex index, Instant now, LogLines& log);
   void choose_first(Instant now, LogLines& log);
   void consider_moving(Instant now, LogLines& log);
-  void move_to(NodeIndex next, std::string_view reason, LogLines& log);
+  void move_to(std::optional<NodeIndex> next, std::string_view reason, Instant now, LogLines& log);
   [[nodiscard]] std::optional<NodeIndex> best_node(const std::vector<NodeIndex>& excluded,
                                                    Instant now) const;
   [[nodiscard]] bool has_failed(const Node& node) const;
   [[nodiscard]] bool is_long_outage(Instant now) const;
 
   std::vector<Node> nodes_;
+  ClusterChoice clusters_;
+  History history_;
   Instant started_at_;
   std::optional<Instant> usable_at_;  // when a node was last usable
   std::optional<NodeIndex> in_use_;

@@ -60,6 +60,7 @@ void Proxy::on_client_input(ClientId id, BytesView bytes, bool is_encrypted, Ins
     attach(client, now);
   } else if (client.mode == Mode::kUnused) {
     client.mode = Mode::kPlain;
+    client.is_encrypted = is_encrypted;
     ++counters_.unprotected;
     warn(is_encrypted ? kEncryptedWarning : kNoOfferWarning, now, std::chrono::hours(24));
   }
@@ -191,6 +192,7 @@ void Proxy::close(Client& client) {
 
 void Proxy::drop(Client& client, std::string_view reason, Instant now) {
   ++counters_.closed;
+  closes_.add(reason, now);
   warn("closed a connection, because " + std::string(reason), now);
   close(client);
 }

@@ -58,6 +58,15 @@ struct Counters {
   std::uint64_t released = 0;     // times that a stream has exceeded the memory budget
 };
 
+// The open connections by what a move would do to them. It omits those that have sent nothing.
+struct Protection {
+  std::size_t movable = 0;
+  std::size_t encrypted = 0;      // passed through, because the proxy cannot terminate their TLS
+  std::size_t without_offer = 0;  // passed through, because their node offered no streams
+  std::size_t listening = 0;      // subscribers, caches and similar
+  std::size_t over_budget = 0;
+};
+
 class Proxy {
  public:
   struct Options {
@@ -104,6 +113,8 @@ class Proxy {
   // All connections that begin in one epoch use the same node.
   [[nodiscard]] std::uint64_t epoch() const { return epoch_; }
   [[nodiscard]] const Counters& counters() const { return counters_; }
+  [[nodiscard]] Protection protection() const;  // in status_pages.cpp
+  [[nodiscard]] const History& closes() const { return closes_; }
   [[nodiscard]] std::size_t held_bytes() const { return held_bytes_; }
 
  private:
@@ -135,6 +146,7 @@ class Proxy {
     std::vector<NodeIndex> undecided{};      // the nodes that could not decide its writes
     bool has_waited = false;                 // in the listen queue, so its input may be outdated
     bool has_hung_up = false;
+    bool is_encrypted = false;  // and passed through
   };
 
   // proxy.cpp
@@ -183,6 +195,7 @@ class Proxy {
   Instant first_close_at_{};
   std::size_t held_bytes_ = 0;
   Counters counters_;
+  History closes_;
   std::map<std::string, Instant> silent_until_;
   Stream::Progress progress_;  // reused to avoid allocations
 };

@@ -1,8 +1,10 @@
 #include "proxy/status_pages.hpp"
 
+#include <fmt/chrono.h>
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <chrono>
 #include <numeric>
 #include <string_view>
 #include <vector>
@@ -17,7 +19,22 @@ std::vector<NodeIndex> sorted_by_name(const NodeChooser& chooser) {
   return nodes;
 }
 
-std::string_view ability_to_serve(const NodeChooser& chooser, const ConnectionCounts& counts) {
+struct Exposure {
+  std::size_t Protection::* connections;
+  std::string_view label;
+  std::string_view reason;
+};
+constexpr Exposure kExposures[] = {
+    {&Protection::encrypted, "tls", "their TLS is only passed through"},
+    {&Protection::without_offer, "node",
+     "they are only passed through. They began while the node's HTTP port was unreachable, or the "
+     "cluster was below feature level 6"},
+    {&Protection::listening, "subscriber", "a subscription or a cache cannot move"},
+    {&Protection::over_budget, "memory", "they have too much data in flight"},
+};
+
+std::string_view ability_to_serve(const NodeChooser& chooser, const ConnectionCounts& counts,
+                                  const Protection& protection) {
   const auto in_use = chooser.node_in_use();
   if (chooser.usable_nodes() == 0) {
     return in_use ? "No node is usable, so the proxy probably cannot serve. It still passes "
@@ -26,25 +43,70 @@ std::string_view ability_to_serve(const NodeChooser& chooser, const ConnectionCo
   }
   if (counts.open >= counts.limit)
     return "The proxy is full, so it can serve only its present clients. Raise --max-connections.";
-  if (in_use && chooser.is_usable(*in_use)) return "The proxy can serve.";
-  return "The proxy can serve, and is about to move to a usable node.";
+  if (!in_use || !chooser.is_usable(*in_use)) return "The proxy is about to move to a usable node.";
+  const CheckResult& readiness = chooser.last_readiness(*in_use);
+  if (readiness.are_writes_stalled)
+    return "No write can commit, although the node is ready. Run kvcluster status.";
+  if (!readiness.offer || protection.encrypted + protection.without_offer > 0)
+    return "The proxy leaves connections unprotected, so a node's failure can repeat a write.";
+  return "The proxy can serve.";
+}
+
+// Returns the time of the entry's first event, and of its last one if that differs.
+std::string period(const History::Entry& entry, PageTime time) {
+  const auto utc = [time](Instant instant) {
+    return fmt::gmtime(time.unix_seconds - (time.now - instant) / std::chrono::seconds(1));
+  };
+  const bool is_long = entry.last - entry.first >= std::chrono::seconds(1);
+  return fmt::format("{:%F %T}{} UTC", utc(entry.first),
+                     is_long ? fmt::format(" to {:%T}", utc(entry.last)) : "");
 }
 
 }  // namespace
 
-std::string status_text(const NodeChooser& chooser, const ConnectionCounts& counts) {
+Protection Proxy::protection() const {
+  Protection all;
+  for (const auto& [id, client] : clients_) {
+    if (client.mode == Mode::kPlain) ++(client.is_encrypted ? all.encrypted : all.without_offer);
+    if (client.mode != Mode::kStream) continue;
+    const Stream& stream = client.stream;
+    ++(stream.ends_at_move() ? all.listening : stream.can_move() ? all.movable : all.over_budget);
+  }
+  return all;
+}
+
+std::string status_text(const Proxy& proxy, const ConnectionCounts& counts, const TlsStatus& tls,
+                        PageTime time) {
+  const NodeChooser& chooser = proxy.chooser();
+  const Protection protection = proxy.protection();
   const auto in_use = chooser.node_in_use();
-  std::string text = fmt::format("The proxy uses {}.\n{}\nIt has {} of at most {} connections.\n\n",
-                                 in_use ? "node " + chooser.name(*in_use) : "no node",
-                                 ability_to_serve(chooser, counts), counts.open, counts.limit);
+  std::string text = fmt::format(
+      "The proxy uses {}.\n{}\nIt has {} of at most {} connections.\nProtected: {}\n",
+      in_use ? "node " + chooser.name(*in_use) : "no node",
+      ability_to_serve(chooser, counts, protection), counts.open, counts.limit, protection.movable);
+  for (const Exposure& each : kExposures) {
+    if (const std::size_t count = protection.*each.connections; count > 0)
+      text += fmt::format("Unprotected: {}, because {}\n", count, each.reason);
+  }
+  if (protection.encrypted > 0)
+    text += fmt::format("TLS was last passed through to {}.\n", tls.obstacle);
+  if (tls.is_certificate_expiring)
+    text += "The proxy's certificate expires soon, or has expired.\n";
+  text += '\n';
   for (const NodeIndex node : sorted_by_name(chooser)) {
     text += fmt::format("Node {} is {}.\n", chooser.name(node),
                         chooser.is_usable(node) ? "ready" : "not usable: " + chooser.problem(node));
   }
+  if (!chooser.history().entries().empty()) text += "\nLast moves and outages:\n";
+  for (const History::Entry& each : chooser.history().entries())
+    text += fmt::format("{}  {}\n", period(each, time), each.text);
+  if (!proxy.closes().entries().empty()) text += "\nLast closed connections:\n";
+  for (const History::Entry& each : proxy.closes().entries())
+    text += fmt::format("{}  closed {}, because {}\n", period(each, time), each.count, each.text);
   return text;
 }
 
-std::string metrics_text(const Proxy& proxy, const ConnectionCounts& counts) {
+std::string metrics_text(const Proxy& proxy, const ConnectionCounts& counts, const TlsStatus& tls) {
   const NodeChooser& chooser = proxy.chooser();
   const Counters& counters = proxy.counters();
   std::string text;
@@ -71,6 +133,15 @@ std::string metrics_text(const Proxy& proxy, const ConnectionCounts& counts) {
   add_per_node("node_in_use", "1 for the node that the proxy uses.",
                [&](NodeIndex node) { return chooser.node_in_use() == node; });
   add("connections", "Open client connections.", counts.open);
+  const Protection protection = proxy.protection();
+  add("open_protected_connections", "Open connections that can move.", protection.movable);
+  describe("open_unprotected_connections", "Open connections that close at a move.");
+  for (const Exposure& each : kExposures) {
+    text += fmt::format("kvcluster_proxy_open_unprotected_connections{{reason=\"{}\"}} {}\n",
+                        each.label, protection.*each.connections);
+  }
+  add("certificate_expiring", "1 if the proxy's certificate expires soon, or has expired.",
+      tls.is_certificate_expiring ? 1 : 0);
   add("max_connections", "Limit on client connections.", counts.limit);
   add("connections_total", "Client connections accepted.", counts.accepted);
   add("refused_connections_total", "Clients refused because the proxy was full.", counts.refused);

@@ -16,10 +16,23 @@ struct ConnectionCounts {
   std::uint64_t refused = 0;  // because the proxy was full
 };
 
-// Says which node the proxy uses, whether it can serve, and the state of each node.
-[[nodiscard]] std::string status_text(const NodeChooser& chooser, const ConnectionCounts& counts);
+struct TlsStatus {
+  std::string obstacle;  // why TLS was last passed through
+  bool is_certificate_expiring = false;
+};
+
+// The same moment on both clocks.
+struct PageTime {
+  Instant now{};
+  std::int64_t unix_seconds = 0;
+};
+
+// Describes the node in use, the connections, each node, and the last moves and closes.
+[[nodiscard]] std::string status_text(const Proxy& proxy, const ConnectionCounts& counts,
+                                      const TlsStatus& tls, PageTime time);
 
 // Returns the metrics in the Prometheus text format.
-[[nodiscard]] std::string metrics_text(const Proxy& proxy, const ConnectionCounts& counts);
+[[nodiscard]] std::string metrics_text(const Proxy& proxy, const ConnectionCounts& counts,
+                                       const TlsStatus& tls);
 
 }  // namespace kvcluster::proxy

@@ -15,7 +15,6 @@ using std::chrono::days;
 using std::chrono::sys_seconds;
 
 constexpr auto kValidityCheckInterval = days(1);
-constexpr auto kExpiryWarningPeriod = days(14);
 constexpr auto kFailureLogInterval = std::chrono::minutes(1);
 
 sys_seconds now_seconds() {
@@ -134,11 +133,7 @@ void Certificates::check_validity() {
   }
 }
 
-bool Certificates::expires_soon() const {
-  const auto lifetime = current_->not_after() - current_->not_before();
-  return current_->not_after() - now_seconds() <
-         std::min<std::chrono::seconds>(kExpiryWarningPeriod, lifetime / 4);
-}
+bool Certificates::expires_soon() const { return current_->expires_soon(now_seconds()); }
 
 std::uint64_t Certificates::days_left() const { return days_until(current_->not_after()); }
 

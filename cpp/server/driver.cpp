@@ -45,6 +45,9 @@ constexpr auto kTlsFirstByteTimeout = std::chrono::seconds(10);
 constexpr BytesView kProtectedModeError =
     "DENIED This node runs in protected mode and has no password, so it accepts only clients on "
     "the loopback interface. Set a password, or set protected-mode to no.";
+constexpr BytesView kLocalOnlyError =
+    "DENIED This node listens only on loopback and has no password, so it accepts no client from "
+    "another machine, even through a proxy. Set a password.";
 
 // Requires: check(options) succeeded.
 std::shared_ptr<const net::PeerTls> peer_tls(const settings::NodeOptions& options) {
@@ -172,15 +175,16 @@ Status Driver::listen() {
     return clients_.evict_for(net::source_address(remote));
   };
   handlers.denial_for = clients_.denial_for = [this](const std::string& remote) {
-    if (!options_.protected_mode || !clients_.access().allows_anonymous()) return BytesView();
-    const auto endpoint = parse_endpoint(remote);
-    return endpoint && net::is_loopback(endpoint->host) ? BytesView() : kProtectedModeError;
+    if (!clients_.access().allows_anonymous() || net::is_local_client(remote)) return BytesView();
+    if (listens_locally_) return kLocalOnlyError;
+    return options_.protected_mode ? kProtectedModeError : BytesView();
   };
   if (!options_.peer_port) handlers.peer = peer;
   auto listener = net::Listener::open(io_, listen, std::move(handlers));
   if (!listener) return std::unexpected(std::move(listener).error());
   client_port_ = peer_port_ = (*listener)->address().port;
   client_listener_ = std::move(*listener);
+  listens_locally_ = client_listener_->is_local_only();
   options_.tls_port = client_listener_->tls_port();
   if (options_.peer_port) {
     listen.port = options_.peer_port;

@@ -137,6 +137,7 @@ class Driver final : public frontend::LocalNode, node::Machine, node::Observer {
   std::unique_ptr<net::Listener> client_listener_;  // null once the node is stopping
   std::unique_ptr<net::Listener> peer_listener_;    // null without --peer-port
   std::unique_ptr<net::HttpServer> http_;
+  bool listens_locally_ = false;
   std::uint16_t client_port_ = 0;
   std::uint16_t peer_port_ = 0;
   std::uint16_t http_port_ = 0;

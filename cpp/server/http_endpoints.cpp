@@ -4,6 +4,7 @@
 #include <status_page.hpp>
 
 #include "frontend/proxied/proxied_stream.hpp"
+#include "frontend/reports/health_checks.hpp"
 #include "frontend/reports/status_json.hpp"
 #include "server/metrics.hpp"
 
@@ -20,6 +21,8 @@ net::HttpResponse serve_endpoint(BytesView path, const frontend::Parts& parts,
       response.headers = Bytes(wire::kStreamOfferHeader) + ": " + to_text(*offer) + "\r\n";
     if (!client_check.empty())
       response.headers += "Kvcluster-Client-Certificates: " + Bytes(client_check) + "\r\n";
+    if (!reason && frontend::are_writes_stalled(parts))
+      response.headers += "Kvcluster-Writes: stalled\r\n";
     return response;
   }
   if (path == "/metrics") {

@@ -464,6 +464,33 @@ tests:
         eval_time: 4m
         exp_samples: []
 
+  - name: connections that are passed through alert, but not subscribers or a single short one
+    interval: 1m
+    input_series:
+      - series: >-
+          kvcluster_proxy_open_unprotected_connections{job="kvcluster-proxy", instance="p",
+          reason="tls"}
+        values: 2x10
+      - series: kvcluster_proxy_unprotected_connections_total{job="kvcluster-proxy", instance="q"}
+        values: 0+3x10
+      - series: >-
+          kvcluster_proxy_open_unprotected_connections{job="kvcluster-proxy", instance="r",
+          reason="subscriber"}
+        values: 2x10
+      - series: kvcluster_proxy_unprotected_connections_total{job="kvcluster-proxy", instance="r"}
+        values: 0 0 1x8
+      - series: kvcluster_proxy_certificate_expiring{job="kvcluster-proxy", instance="r"}
+        values: 0x10
+      - series: kvcluster_proxy_certificate_expiring{job="kvcluster-proxy", instance="s"}
+        values: 1x10
+    promql_expr_test:
+      - expr: sum by (alertname, instance) (ALERTS{alertname=~".*Proxy.*", alertstate="firing"})
+        eval_time: 7m
+        exp_samples:
+          - {labels: '{alertname="KvclusterProxyUnprotected", instance="p"}', value: 1}
+          - {labels: '{alertname="KvclusterProxyUnprotected", instance="q"}', value: 1}
+          - {labels: '{alertname="KvclusterProxyCertificateExpiring", instance="s"}', value: 1}
+
   - name: a proxy that cannot be scraped alerts
     interval: 1m
     input_series:

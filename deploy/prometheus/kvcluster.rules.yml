@@ -104,6 +104,30 @@ groups:
         annotations:
           summary: Prometheus cannot scrape the proxy {{ $labels.instance }}.
           description: Check that the proxy runs, and that Prometheus can reach its --status port.
+      - alert: KvclusterProxyUnprotected
+        # The counter covers short connections. Subscribers never move, so they raise no alert.
+        expr: >-
+          sum without (reason) (kvcluster_proxy_open_unprotected_connections{job="kvcluster-proxy",
+          reason=~"tls|node"}) > 0
+          or increase(kvcluster_proxy_unprotected_connections_total{job="kvcluster-proxy"}[4m]) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: The proxy {{ $labels.instance }} only passes connections through.
+          description: >-
+            The failure of a node closes them, and can repeat their writes. Remove the cause that
+            the proxy's status page names, and reconnect the clients.
+      - alert: KvclusterProxyCertificateExpiring
+        expr: kvcluster_proxy_certificate_expiring{job="kvcluster-proxy"} == 1
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: The TLS certificate of the proxy {{ $labels.instance }} expires soon.
+          description: >-
+            Renew it, such as with `kvcluster init --renew`, and replace its files. After the
+            expiry, the proxy leaves new TLS connections unprotected.
       - alert: KvclusterDiverged
         expr: >-
           sum by (job) (increase(kvcluster_hash_mismatches_total{job="kvcluster"}[10m])) > 0

@@ -333,6 +333,12 @@ constexpr HealthCheck kHealthChecks[] = {
 
 std::span<const HealthCheck> health_checks() { return kHealthChecks; }
 
+bool are_writes_stalled(const Parts& parts) {
+  if (parts.view.service().commit_stall.length() >= kMaxMemberSilence) return true;
+  const auto leader = peer_report(parts, parts.view.leader());
+  return leader && leader->problems.contains("cannot_commit");
+}
+
 bool is_down(const MetricSource& source, const MemberStatus& member) {
   if (!member.connected) return true;
   // Only the leader has Raft's view of its peers.

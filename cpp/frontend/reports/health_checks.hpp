@@ -37,6 +37,9 @@ struct HealthCheck {
 };
 [[nodiscard]] std::span<const HealthCheck> health_checks();
 
+// Returns true if writes have waited for a commit for longer than an election takes.
+[[nodiscard]] bool are_writes_stalled(const Parts& parts);
+
 // Returns true if the member is disconnected or hung.
 [[nodiscard]] bool is_down(const MetricSource& source, const MemberStatus& member);
 

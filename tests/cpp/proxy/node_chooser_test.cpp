@@ -6,8 +6,6 @@
 #include <array>
 #include <chrono>
 
-#include "proxy/status_pages.hpp"
-
 namespace kvcluster::proxy {
 namespace {
 
@@ -189,14 +187,6 @@ TEST_F(NodeChooserTest, ChangingNumberInAReasonIsNotLoggedAgain) {
     run({kReady, kLeaderless, kReady}, seconds(1));
   }
   EXPECT_THAT(log, ElementsAre("node b:1 is not usable: it is not ready (no leader for 0 s)"));
-}
-
-TEST_F(NodeChooserTest, StatusPageShowsTheNodes) {
-  run({kReady, kLeaderless, kReady}, seconds(1));
-  EXPECT_EQ(status_text(chooser, {.open = 2, .limit = 5}),
-            "The proxy uses node a:1.\nThe proxy can serve.\nIt has 2 of at most 5 connections.\n\n"
-            "Node a:1 is ready.\nNode b:1 is not usable: it is not ready (reason).\n"
-            "Node c:1 is ready.\n");
 }
 
 }  // namespace

@@ -90,6 +90,14 @@ TEST_F(HttpEndpointsTest, ReadyRequiresServingAndLeader) {
   EXPECT_EQ(get("/readyz").status, 503);
 }
 
+TEST_F(HttpEndpointsTest, ReadyNodeSaysThatItsWritesAreStalled) {
+  EXPECT_FALSE(get("/readyz").headers.contains("Kvcluster-Writes"));
+  for (Instant now{}; now < Instant(std::chrono::seconds(4)); now += std::chrono::milliseconds(50))
+    view.service_state.commit_stall.observe(now, Index(1), /*is_waiting=*/true);
+  EXPECT_EQ(get("/readyz").status, 200);
+  EXPECT_TRUE(get("/readyz").headers.contains("Kvcluster-Writes: stalled\r\n"));
+}
+
 TEST_F(HttpEndpointsTest, LaggingNodeIsNotReady) {
   view.lagging = true;
   EXPECT_EQ(get("/readyz").status, 503);

@@ -137,7 +137,7 @@ def test_wrong_client_port_is_reported(rig: Rig) -> None:
     assert proxy.metric("usable_nodes") == 1
     assert proxy.metric(f'node_usable{{node="127.0.0.1:{wrong}"}}') == 0
     assert proxy.metric(f'node_in_use{{node="127.0.0.1:{good.port}"}}') == 1
-    assert f"uses node 127.0.0.1:{good.port}.\nThe proxy can serve." in proxy.get("/")[1]
+    assert f"uses node 127.0.0.1:{good.port}.\nThe proxy leaves connections" in proxy.get("/")[1]
 
 
 def test_log_has_the_reason_as_text_and_no_connections(rig: Rig) -> None:
@@ -300,11 +300,10 @@ def test_command_warns_of_a_missing_http_port_and_handles_signals(rig: Rig, stop
         proxy.connect()
 
 
-def test_proxy_warns_if_it_exposes_a_local_node(rig: Rig) -> None:
-    """The proxy then fails, because this host lacks the address (RFC 5737)."""
+def test_proxy_fails_without_its_address(rig: Rig) -> None:
+    """This host lacks the address (RFC 5737)."""
     options = options_for((rig.nodes[0].port, rig.nodes[0].http_port))
     result = run(find_binary("kv_proxy"), "--listen=192.0.2.1", *options)
-    assert "protected mode does not stop them" in result.stderr
     assert "cannot use --listen: the address 192.0.2.1 is not" in result.stderr
 
 

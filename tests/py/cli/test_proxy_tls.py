@@ -242,6 +242,8 @@ def test_tls_passes_through_with_one_explanation(site: Site, reason: str) -> Non
     assert "proxy" not in [peer_of(site.connect(proxy, alice)) for _ in range(3)]
     assert proxy.metric("unprotected_connections_total") == 3
     assert proxy.log().count(reason) == 1, proxy.log()
+    assert reason in proxy.get("/")[1]
+    assert proxy.metric("certificate_expiring") == ("expired" in reason)
     assert ("`kvcluster init --renew`" in proxy.log()) == ("expired" in reason)
 
 

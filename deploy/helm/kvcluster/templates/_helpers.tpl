@@ -107,6 +107,21 @@ The Secret with the proxies' certificate, or nothing. The default applies neithe
 {{- end -}}
 {{- end }}
 
+{{/*
+"true" if the proxies get a liveness probe. It arrives only together with an image after 0.8, so an
+upgrade of the chart replaces no proxy. `helm template` can tell that only from the image's tag.
+*/}}
+{{- define "kvcluster.proxyHasLivenessProbe" -}}
+{{- $name := print (include "kvcluster.name" .) "-proxy" -}}
+{{- $running := (((lookup "apps/v1" "DaemonSet" .Release.Namespace $name).spec).template).spec -}}
+{{- $image := include "kvcluster.proxyImage" . -}}
+{{- if and $running (eq (first $running.containers).image $image) -}}
+{{- if (first $running.containers).livenessProbe }}true{{ end -}}
+{{- else if not (regexMatch `:0\.[78]\.\d+(@.*)?$` $image) -}}
+true
+{{- end -}}
+{{- end }}
+
 {{/* Metadata that all resources share. */}}
 {{- define "kvcluster.metadata" -}}
 {{- $release := dict "app.kubernetes.io/version" .Chart.AppVersion "app.kubernetes.io/managed-by" .Release.Service -}}

@@ -71,6 +71,14 @@ spec:
             tcpSocket: {port: redis}
             periodSeconds: 10
             timeoutSeconds: 5
+          {{- if include "kvcluster.proxyHasLivenessProbe" . }}
+          # /livez fails only if the proxy itself hangs.
+          livenessProbe:
+            httpGet: {path: /livez, port: status}
+            periodSeconds: 5
+            timeoutSeconds: 5
+            failureThreshold: 4
+          {{- end }}
           # A host that shuts down stops its ordinary pods together, and the workers still need the proxy.
           lifecycle:
             preStop:

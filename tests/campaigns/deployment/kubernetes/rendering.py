@@ -143,6 +143,12 @@ def render_proxy_certificate(release: Release) -> None:
         assert secrets == expected, values
 
 
+def render_proxy_liveness(release: Release) -> None:
+    for tag, has_probe in {"0.7.0": False, "0.8.0": False, "0.9.0": True, "0.10.8": True}.items():
+        pod = _render_with_proxy(release, f"proxy.image=kvcluster:{tag}")["DaemonSet"]["template"]
+        assert ("livenessProbe" in pod["spec"]["containers"][0]) == has_probe, tag
+
+
 def render_proxy_alerts(release: Release) -> None:
     """The alerts select exactly the release's two jobs, and Prometheus can reach the proxies."""
     specs = _render_with_proxy(release, "monitoring.enabled=true")

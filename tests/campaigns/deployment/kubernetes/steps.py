@@ -349,6 +349,7 @@ STEPS = (
     rendering.render_storage_class,
     rendering.render_proxy,
     rendering.render_proxy_certificate,
+    rendering.render_proxy_liveness,
     rendering.render_proxy_alerts,
     rendering.render_two_copies,
     rendering.reject_mistakes,
