@@ -43,11 +43,7 @@ Result<kv::Reply> introduce(Connection& connection, const Address& address, Dead
   auto reply = connection.call({"KV.HELLO"}, deadline);
   if (!reply) return fail(ErrorCode::kUnavailable, reply.error().context);
   const auto* const error = std::get_if<kv::ErrorReply>(&reply->value);
-  // Version 0.4.0 does not know the command.
-  if (error == nullptr || error->text.starts_with("NOAUTH ") ||
-      error->text.starts_with("ERR unknown command")) {
-    return kv::Reply::ok();
-  }
+  if (error == nullptr) return kv::Reply::ok();
   return handshake_error(address, error->text);
 }
 

@@ -56,7 +56,6 @@ void add_flags(CLI::App& app, ProxyFlags& flags) {
                  "CAs that verify the nodes, and the clients if the nodes do [default: the "
                  "system's CAs, for the nodes only]")
       ->type_name("FILE");
-  app.add_flag("--print")->group("");
 }
 
 int run(int argc, char** argv) {
@@ -71,11 +70,6 @@ int run(int argc, char** argv) {
     return app.exit(success);
   } catch (const CLI::ParseError& error) {
     return report(kUsageError, proxy::printable_line(error.what()));
-  }
-  if (app.count("--print") > 0) {
-    return report(kUsageError,
-                  "--print is gone, because the proxy no longer uses HAProxy. Run the proxy "
-                  "without this flag. A configuration that was printed earlier keeps working");
   }
   auto options = parse_options(flags);
   if (!options) return report(kUsageError, options.error().context);

@@ -259,10 +259,6 @@ void declare_flags(CLI::App& app, std::vector<std::string>& peers, CliOptions& o
   app.get_option("--requirepass-file")->each([&options](const std::string& path) {
     options.node.password_file = path;
   });
-  app.get_option("--follower-mode")->transform([](const std::string& mode) {
-    if (mode != "redirect") return mode;
-    throw CLI::ValidationError("redirect was removed. Use --cluster-enabled instead");
-  });
   app.get_option("--dump-interval-ms")->transform([&options](const std::string& interval) {
     options.never_dumps = interval == "never";
     return options.never_dumps ? "0" : interval;

@@ -349,92 +349,7 @@ tests:
           - {labels: '{alertname="KvclusterProxyHasNoNode", instance="p"}', value: 1}
           - {labels: '{alertname="KvclusterProxyMissesNodes", instance="q"}', value: 1}
 
-  - name: proxies of both versions alert side by side, and an alert outlasts a proxy's upgrade
-    interval: 1m
-    input_series:
-      - series: kvcluster_proxy_usable_nodes{job="kvcluster-proxy", instance="new"}
-        values: 0+0x5
-      - series: >-
-          haproxy_backend_active_servers{job="kvcluster-proxy", instance="old", proxy="ready"}
-        values: 0+0x5
-      - series: >-
-          haproxy_backend_active_servers{job="kvcluster-proxy", instance="both", proxy="ready"}
-        values: 0 0 0 0
-      - series: kvcluster_proxy_usable_nodes{job="kvcluster-proxy", instance="both"}
-        values: _ _ _ 0 0 0
-    promql_expr_test:
-      - expr: sum by (alertname, instance) (ALERTS{alertname=~".*Proxy.*", alertstate="firing"})
-        eval_time: 3m
-        exp_samples:
-          - {labels: '{alertname="KvclusterProxyHasNoNode", instance="new"}', value: 1}
-          - {labels: '{alertname="KvclusterProxyHasNoNode", instance="old"}', value: 1}
-          - {labels: '{alertname="KvclusterProxyHasNoNode", instance="both"}', value: 1}
-
-  - name: a 0.7.0 proxy without a node alerts, even if it uses a dead one, but not in an election
-    interval: 1m
-    input_series:
-      - series: kvcluster_ready{job="kvcluster", instance="a"}
-        values: 1x5
-      - series: >-
-          haproxy_backend_active_servers{job="kvcluster-proxy", instance="p", proxy="kvcluster"}
-        values: 0+0x5
-      - series: >-
-          haproxy_backend_active_servers{job="kvcluster-proxy", instance="p", proxy="ready"}
-        values: 1x5
-      - series: >-
-          haproxy_backend_active_servers{job="kvcluster-proxy", instance="q", proxy="kvcluster"}
-        values: 1x5
-      - series: >-
-          haproxy_backend_active_servers{job="kvcluster-proxy", instance="q", proxy="ready"}
-        values: 0+0x5
-      - series: >-
-          haproxy_backend_active_servers{job="kvcluster-proxy", instance="r", proxy="kvcluster"}
-        values: 1x5
-      - series: >-
-          haproxy_backend_active_servers{job="kvcluster-proxy", instance="r", proxy="ready"}
-        values: 1 1 1 0 1 1
-    promql_expr_test:
-      - expr: sum by (alertname, instance) (ALERTS{alertname=~".*Proxy.*", alertstate="firing"})
-        eval_time: 3m
-        exp_samples:
-          - {labels: '{alertname="KvclusterProxyHasNoNode", instance="p"}', value: 1}
-          - {labels: '{alertname="KvclusterProxyHasNoNode", instance="q"}', value: 1}
-
-  - name: a 0.7.0 proxy alerts if it uses or sees too few nodes, but not while it catches up
-    interval: 1m
-    input_series:
-      - series: kvcluster_ready{job="kvcluster", instance="a"}
-        values: 1x5
-      - series: kvcluster_ready{job="kvcluster", instance="b"}
-        values: 1x5
-      - series: kvcluster_ready{job="kvcluster", instance="c"}
-        values: 1x5
-      - series: >-
-          haproxy_backend_active_servers{job="kvcluster-proxy", instance="p", proxy="kvcluster"}
-        values: 2x5
-      - series: >-
-          haproxy_backend_active_servers{job="kvcluster-proxy", instance="p", proxy="ready"}
-        values: 3x5
-      - series: >-
-          haproxy_backend_active_servers{job="kvcluster-proxy", instance="q", proxy="kvcluster"}
-        values: 3x5
-      - series: >-
-          haproxy_backend_active_servers{job="kvcluster-proxy", instance="q", proxy="ready"}
-        values: 2x5
-      - series: >-
-          haproxy_backend_active_servers{job="kvcluster-proxy", instance="r", proxy="kvcluster"}
-        values: 3 3 2 2 3 3
-      - series: >-
-          haproxy_backend_active_servers{job="kvcluster-proxy", instance="r", proxy="ready"}
-        values: 3 3 2 2 3 3
-    promql_expr_test:
-      - expr: sum by (alertname, instance) (ALERTS{alertname=~".*Proxy.*", alertstate="firing"})
-        eval_time: 3m
-        exp_samples:
-          - {labels: '{alertname="KvclusterProxyMissesNodes", instance="p"}', value: 1}
-          - {labels: '{alertname="KvclusterProxyMissesNodes", instance="q"}', value: 1}
-
-  - name: unready nodes, other clusters and other sections or HAProxies raise no proxy alert
+  - name: unready nodes and other clusters raise no proxy alert
     interval: 1m
     input_series:
       - series: kvcluster_ready{job="kvcluster", instance="a"}
@@ -445,18 +360,8 @@ tests:
         values: 1x5
       - series: kvcluster_ready{job="other", instance="b"}
         values: 1x5
-      - series: >-
-          haproxy_backend_active_servers{job="kvcluster-proxy", instance="p", proxy="kvcluster"}
+      - series: kvcluster_proxy_usable_nodes{job="kvcluster-proxy", instance="p"}
         values: 1x5
-      - series: >-
-          haproxy_backend_active_servers{job="kvcluster-proxy", instance="p", proxy="ready"}
-        values: 1x5
-      - series: >-
-          haproxy_backend_active_servers{job="kvcluster-proxy", instance="p", proxy="status"}
-        values: 0+0x5
-      - series: >-
-          haproxy_backend_active_servers{job="other-proxy", instance="q", proxy="kvcluster"}
-        values: 0+0x5
       - series: up{job="other-proxy", instance="r"}
         values: 0+0x5
     promql_expr_test:

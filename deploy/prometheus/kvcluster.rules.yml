@@ -13,13 +13,6 @@ groups:
         expr: >-
           kvcluster_free_disk_bytes{job="kvcluster"}
           - kvcluster_required_disk_bytes{job="kvcluster"}
-      # A proxy of 0.7.0 is HAProxy, and an upgrade of the chart keeps it running. It can use the
-      # nodes that both of its sections `kvcluster` and `ready` count.
-      - record: instance:kvcluster_proxy_usable_nodes:min
-        expr: >-
-          kvcluster_proxy_usable_nodes{job="kvcluster-proxy"}
-          or min without (proxy)
-          (haproxy_backend_active_servers{job="kvcluster-proxy", proxy=~"kvcluster|ready"})
 
   - name: kvcluster.alerts
     rules:
@@ -73,7 +66,7 @@ groups:
             The node is joining, catching up or cut off from the leader. Its /readyz endpoint gives
             the reason.
       - alert: KvclusterProxyHasNoNode
-        expr: instance:kvcluster_proxy_usable_nodes:min{job="kvcluster-proxy"} == 0
+        expr: kvcluster_proxy_usable_nodes{job="kvcluster-proxy"} == 0
         for: 30s
         labels:
           severity: critical
@@ -85,7 +78,7 @@ groups:
       - alert: KvclusterProxyMissesNodes
         # The delay outlasts a DNS cache that has the old address of a node.
         expr: >-
-          (instance:kvcluster_proxy_usable_nodes:min{job="kvcluster-proxy"} > 0)
+          (kvcluster_proxy_usable_nodes{job="kvcluster-proxy"} > 0)
           < on (job) group_left () label_replace(
           sum by (job) (kvcluster_ready{job="kvcluster"}), "job", "$1-proxy", "job", "(.*)")
         for: 2m

@@ -104,11 +104,6 @@ class Settings:
 
     def check(self, nodes: int, primary: int | None) -> None:
         """Raises ValueError if the settings do not fit the cluster size or the requested leader."""
-        if self.follower_mode == "redirect":
-            raise ValueError(
-                "the follower mode redirect was removed. "
-                "Use --follower-mode proxy --cluster-enabled instead"
-            )
         if self.follower_mode not in ("proxy", "reject"):
             raise ValueError(f"invalid follower mode {self.follower_mode!r}. Use proxy or reject")
         if self.cluster_enabled and self.follower_mode == "reject":

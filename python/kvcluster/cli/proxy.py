@@ -61,7 +61,6 @@ def proxy(
             "system's CAs, for the nodes only]",
         ),
     ] = None,
-    print_only: Annotated[bool, typer.Option("--print", hidden=True)] = False,
 ) -> None:
     """Run a proxy, so that an application reaches the cluster at one address on its own host.
 
@@ -79,7 +78,7 @@ def proxy(
         "--tls-key-file": tls_key_file,
         "--tls-ca-file": tls_ca_file,
     }
-    command = [str(find_binary("kv_proxy")), *(["--print"] if print_only else [])]
+    command = [str(find_binary("kv_proxy"))]
     for flag, value in options.items():
         if value is not None:
             command += [flag, value]

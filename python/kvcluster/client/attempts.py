@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from collections.abc import Iterable, Mapping, Sequence
 from contextvars import ContextVar
 from typing import Any
 
@@ -48,28 +47,21 @@ def pack(connection: Any, frames: Iterable[Frame]) -> Iterable[bytes]:
     return (data[at : at + _CHUNK_BYTES] for at in range(0, len(data), _CHUNK_BYTES))
 
 
-@contextmanager
-def introduction(connection: Any) -> Iterator[bytes]:
-    """Yields the command that a new connection must run before redis-py's handshake.
+def introduction(connection: Any) -> bytes:
+    """Returns the command that a new connection must run before redis-py's handshake.
 
     After any `KV.*` command, a node without a leader fails commands and logins early, so that the
     client can try another node. A stopping node reports that a blocked write was not applied.
     A node that cannot serve keeps the connection open.
     """
     connection._parser.on_connect(connection)
-    try:
-        yield b"KV.HELLO"
-    except redis.RedisError as error:
-        # Version 0.4.0 does not know the command.
-        if error.status_code != "NOAUTH" and not str(error).startswith("unknown command"):
-            raise
+    return b"KV.HELLO"
 
 
 def introduce(connection: Any) -> None:
     """Runs the `introduction` on a blocking connection."""
-    with introduction(connection) as command:
-        connection.send_command(command, check_health=False)
-        connection.read_response(disconnect_on_error=False)
+    connection.send_command(introduction(connection), check_health=False)
+    connection.read_response(disconnect_on_error=False)
 
 
 def handshake(connection: Any) -> None:

@@ -108,7 +108,7 @@ TEST_F(ClusterClientTest, PlainWriteFailsOverOnHandshakeTimeout) {
 }
 
 TEST_F(ClusterClientTest, AuthenticatesBeforeFirstCommand) {
-  FakeNode node(Script{"+OK\r\n", "+PONG\r\n"}, "-NOAUTH as in version 0.4.0\r\n");
+  FakeNode node(Script{"+OK\r\n", "+PONG\r\n"});
   auto options = options_for({node.address()});
   options.password = "secret";
   ClusterClient client(options);

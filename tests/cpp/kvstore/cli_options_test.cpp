@@ -253,8 +253,7 @@ TEST(CliOptions, RejectsInvalidPasswordFile) {
   EXPECT_TRUE(contains(parse_error("--requirepass-file /"), "regular file"));
 }
 
-TEST(CliOptions, ClusterEnabledReplacesRedirect) {
-  EXPECT_TRUE(contains(parse_error("--follower-mode redirect"), "Use --cluster-enabled"));
+TEST(CliOptions, ClusterEnabledNeedsForwarding) {
   EXPECT_TRUE(parse_ok("", {"KVSTORE_CLUSTER_ENABLED=true"}).cluster_enabled);
   EXPECT_FALSE(parse_ok("").cluster_enabled);
   EXPECT_TRUE(contains(parse_error("--cluster-enabled --follower-mode reject"), "requires"));

@@ -285,8 +285,6 @@ def test_invalid_follower_mode_is_not_saved(shell: Shell) -> None:
     wrong = shell.run("up", "--port", "0", "--nodes", "1", "--follower-mode", "bogus")
     assert wrong.returncode == 2
     assert "invalid follower mode 'bogus'. Use proxy or reject" in wrong.stderr
-    removed = shell.run("up", "--port", "0", "--nodes", "1", "--follower-mode", "redirect")
-    assert "--cluster-enabled" in removed.stderr
     shell.up("--port", "0", "--nodes", "1")
     assert shell.run("put", "k", "v").returncode == 0
 

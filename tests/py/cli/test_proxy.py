@@ -307,12 +307,6 @@ def test_proxy_fails_without_its_address(rig: Rig) -> None:
     assert "cannot use --listen: the address 192.0.2.1 is not" in result.stderr
 
 
-def test_print_is_gone() -> None:
-    result = run(*COMMAND, "--print")
-    assert (result.returncode, result.stdout) == (2, "")
-    assert "--print is gone" in result.stderr
-
-
 @pytest.mark.parametrize(
     ("options", "error"),
     [

@@ -56,7 +56,6 @@ NODE_ARGS = ("--id", "1", "--port", "0")
         ((*NODE_ARGS, "--election-timeout-ms", "fast"), "election-timeout"),
         ((*NODE_ARGS, "--heartbeat-ms", "500"), "heartbeat"),
         ((*NODE_ARGS, "--follower-mode", "maybe"), "follower-mode"),
-        ((*NODE_ARGS, "--follower-mode", "redirect"), "Use --cluster-enabled"),
         ((*NODE_ARGS, "--log-level", "loud"), "log-level"),
         ((*NODE_ARGS, "--log-format", "xml"), "log-format"),
         ((*NODE_ARGS, "--host", "0.0.0.0"), "requirepass"),

@@ -9,9 +9,6 @@
 {{- $shutdownSeconds := $proxy.shutdownSeconds | default 35 | int }}
 {{- $_ := set $values "nodeSelector" (merge (dict "kubernetes.io/os" "linux") ($proxy.nodeSelector | default dict)) }}
 {{- $pod := merge (dict "component" "proxy" "Values" $values "image" (include "kvcluster.proxyImage" .)) (pick . "Chart" "Release") }}
-{{- if contains ":0.6.0" $pod.image }}
-{{- fail (print "the proxies' image " $pod.image " cannot start with this chart. Set proxy.image to version 0.7.0 or later") }}
-{{- end }}
 {{- $secret := include "kvcluster.proxySecret" . }}
 # The proxy on every host. It continues the connections of a failed member on another one.
 apiVersion: apps/v1

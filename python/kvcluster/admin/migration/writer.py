@@ -96,8 +96,8 @@ class BatchWriter:
             settings = mapping(self._client.config_get("max-request-bytes"))
         except NoPermissionError:
             return _core.migrate.DEFAULT_MAX_REQUEST_BYTES
-        if not settings:
-            raise ImportFailed(_NOT_A_CLUSTER)
+        except CommandError as error:
+            raise _explained(error) from None
         return int(settings["max-request-bytes"])
 
     def record(self) -> ImportRecord | None:

@@ -34,11 +34,10 @@ _foreign_streams: list[asyncio.StreamWriter] = []
 
 
 async def _introduce(connection: Any) -> None:
-    with attempts.introduction(connection) as command:
-        await connection.send_command(command, check_health=False)
-        # Before its handshake, redis-py 7 may have a parser that read_response() cannot use.
-        if isinstance(reply := await connection._parser.read_response(), redis.RedisError):
-            raise reply
+    await connection.send_command(attempts.introduction(connection), check_health=False)
+    # Before its handshake, redis-py 7 may have a parser that read_response() cannot use.
+    if isinstance(reply := await connection._parser.read_response(), redis.RedisError):
+        raise reply
 
 
 async def handshake(connection: Any) -> None:

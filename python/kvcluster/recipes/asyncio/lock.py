@@ -162,9 +162,6 @@ class Lock:
                 wait_ms = lease_ms if 0 <= lease_ms < _CHECK_INTERVAL_MS else _CHECK_INTERVAL_MS
                 if await pop(min(wait_ms / 1000, deadline.seconds_left)):
                     return
-                # A client of 0.7.0 can die between deleting the holder key and its lease.
-                if not await self._client.exists(self._key):
-                    return
                 lease_ms = await self._client.pttl(self._lease_key(rival.token))
 
     async def _release(self, lease: _Lease) -> bool:

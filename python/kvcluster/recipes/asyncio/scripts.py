@@ -7,8 +7,7 @@
 | `wakeup` | A list with at most one element, which one waiter pops. It expires. |
 
 Any client may take over a lock whose lease is missing. A release deletes the first two keys.
-Fencing tokens still increase, because a revision is a log index. Clients of version 0.7.0 use these
-two keys in the same way, but they watch the keys, and their release wakes no other waiter.
+Fencing tokens still increase, because a revision is a log index.
 
 Nobody counts the waiters, so a dead one needs no cleanup. A waiter marks the lease that it waits
 for. When it gets the lock, it marks its own lease too, because others may still be waiting.

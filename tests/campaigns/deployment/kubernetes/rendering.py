@@ -192,7 +192,6 @@ def reject_mistakes(release: Release) -> None:
         "backup.url=s3://b,backup.claim=b": "not both",
         "archive.url=s3://b,archive.claim=b": "not both",
         "image.digest=latest": "digest",
-        "proxy.enabled=true,proxy.image=kvcluster:0.6.0": "Set proxy.image",
         f"image.digest={DIGEST},archive.url=s3://b": "also set image.remoteDigest",
         "serviceAccount.annotations.role=a": "needs serviceAccount.create",
         "tls.existingSecret=a,tls.extraNames={b}": "only to generated certificates",
