@@ -67,11 +67,13 @@ std::optional<Reply> authenticate(const CommandCall& call, BytesView user, Bytes
   constexpr std::size_t kMaxNameBytes = 128;
   call.client.paused_until = call.view.now() + kWrongPasswordPause;
   if (awaits_current_users(call)) return Reply::nil();
-  access_log.add({.reason = "auth",
-                  .in_transaction = false,
-                  .object = Bytes(call.args[0].substr(0, kMaxNameBytes)),
-                  .user = Bytes(user.substr(0, kMaxNameBytes))},
-                 call.client.id);
+  if (has_current_users(call.view)) {  // otherwise the password may be right
+    access_log.add({.reason = "auth",
+                    .in_transaction = false,
+                    .object = Bytes(call.args[0].substr(0, kMaxNameBytes)),
+                    .user = Bytes(user.substr(0, kMaxNameBytes))},
+                   call.client.id);
+  }
   return refuse_login(call, kWrongPass);
 }
 

@@ -169,8 +169,11 @@ bool needs_peer_secret(const settings::NodeOptions& options, bool allows_anonymo
 }
 
 std::optional<Problem> no_peer_secret(const MetricSource& source) {
-  if (source.status.members.size() <= 1 ||
-      !needs_peer_secret(source.parts.view.options(), source.parts.access.allows_anonymous_admin()))
+  const settings::NodeOptions& options = source.parts.view.options();
+  const AccessControl& access = source.parts.access;
+  // An empty node loads no users until a client connects.
+  const bool is_open = access.users() ? access.allows_anonymous_admin() : options.password.empty();
+  if (source.status.members.size() <= 1 || !needs_peer_secret(options, is_open))
     return std::nullopt;
   return Problem{fmt::format("Node {} requires credentials from clients, but not from peers.",
                              source.status.id.value())};

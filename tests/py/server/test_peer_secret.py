@@ -7,6 +7,7 @@ import pytest
 
 from kvcluster import LocalCluster
 from tests.py.support.clusters import StartCluster
+from tests.py.support.health import fetch
 
 REFUSAL = "admits no new or emptied member"
 
@@ -87,6 +88,15 @@ def test_existing_cluster_serves_and_warns_but_admits_no_empty_member(
     )
     with cluster.node_client(3) as client:
         assert "not from peers" not in str(client.execute_command("KV.STATUS"))
+
+
+def test_empty_node_without_a_password_does_not_warn(start_cluster: StartCluster) -> None:
+    cluster = start_cluster(nodes=2, faults=False, options={"http-port": 0})
+    for node in cluster.ids:
+        cluster.kill(node)
+    shutil.rmtree(cluster.data_dir(1))
+    cluster.restart(1)
+    assert 'kvcluster_warning{name="no_peer_secret"} 0' in fetch(cluster, "metrics")
 
 
 def test_local_cluster_with_password_grows(start_cluster: StartCluster, tmp_path: Path) -> None:

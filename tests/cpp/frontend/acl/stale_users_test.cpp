@@ -424,6 +424,7 @@ TEST_F(StaleUsers, NodeThatCannotCatchUpCallsNoPasswordWrong) {
       connection().on_pause_end();
     }
   }
+  EXPECT_EQ(counters().auth_failures, 0U);
 }
 
 TEST_F(StaleUsers, UnknownLoginOfARedisClientWaitsThroughAnOutage) {
