@@ -1,4 +1,4 @@
-"""A password in a variable that `kvcluster redis-server` does not read never leaves it open."""
+"""A password in a variable that `kvcluster redis-server` does not read never opens it to others."""
 
 from collections.abc import Iterator
 from contextlib import ExitStack
@@ -76,6 +76,15 @@ def test_start_stops_before_it_changes_a_file(machine: Machine) -> None:
     assert "does not read REDIS_PASSWORD" in machine.log()
     assert "hunter2" not in machine.log()
     assert set(machine.directory.iterdir()) == files
+
+
+def test_variable_stops_a_node_on_loopback_only_in_the_image(machine: Machine) -> None:
+    assert on_node(machine, "--bind 127.0.0.1", "ping", REDIS_PASSWORD="null") == "PONG"
+    assert "does not read REDIS_PASSWORD" in machine.log()
+    command = [*COMMAND, "--bind", "127.0.0.1"]
+    assert (
+        machine.spawn(command, REDIS_PASSWORD="x", KVCLUSTER_IN_IMAGE="1").wait(HANG_SECONDS) == 2
+    )
 
 
 @pytest.mark.parametrize(("password", "reply"), [("''", "PONG"), ("x", "NOAUTH")])

@@ -37,6 +37,10 @@ def advertised_host(flag: str) -> str:
     )
 
 
+def is_local(flag: str) -> bool:
+    return all(map(is_loopback, hosts(flag)))
+
+
 def is_wildcard(host: str) -> bool:
     return host == "0.0.0.0" or _is_ipv6_wildcard(host)
 

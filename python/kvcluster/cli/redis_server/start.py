@@ -125,7 +125,7 @@ def _start(arguments: Sequence[str]) -> None:
             f"run: chown -R {os.geteuid()} {directory}"
         )
     os.umask(0o077)
-    _check_variables(values, data_dir)
+    _check_variables(values, flags, data_dir)
     # Any other dump is moved aside and keeps its space.
     reusable = [*temporary, dump.name] if is_own_dump(dump, data_dir) else temporary
     policy = values.get("maxmemory-policy") or _variable("MAXMEMORY_POLICY").lower() or "noeviction"
@@ -229,16 +229,23 @@ def _maxmemory(values: dict[str, str], program: Path) -> int:
     return int(found[1]) if (found := re.search(r"max-data-bytes = (\d+)", check.stdout)) else 0
 
 
-def _check_variables(values: dict[str, str], data_dir: Path) -> None:
-    """Raises ValueError if the node would be open although a variable names a password."""
+def _check_variables(values: dict[str, str], flags: dict[str, str], data_dir: Path) -> None:
+    """Raises ValueError if the node would be open to others although a variable names a password.
+
+    Outside the image, the variables are usually those of an application on the same machine.
+    """
     names = variables.naming_passwords(os.environ)
     is_decided = "requirepass" in values or _variable("REQUIREPASS_FILE")
     if names and not is_decided and not _has_stored_password(data_dir):
-        raise ValueError(
-            f"the node would have no password, because it does not read {' or '.join(names)}. Pass "
+        message = (
+            f"the node has no password, because it does not read {' or '.join(names)}. Pass "
             "the password with --requirepass, or its file in KVSTORE_REQUIREPASS_FILE. To run "
             "without a password, pass --requirepass ''"
         )
+        has_tcp_port = "no-plain-port" not in flags or "tls-port" in flags
+        if in_image() or (has_tcp_port and not addresses.is_local(flags["host"])):
+            raise ValueError(message)
+        _warn(message)
     for name in variables.naming_settings(os.environ):
         _warn(f"ignoring {name}, as Redis's official image does. Pass settings as arguments")
 
@@ -260,7 +267,7 @@ def _secret_flags(password: str | None, host: str) -> dict[str, str]:
         flags["requirepass-file"] = memory_file(password)
     elif not _variable("REQUIREPASS_FILE"):
         flags["allow-no-password"] = "yes"
-    if all(map(addresses.is_loopback, addresses.hosts(host))) and not _variable("PEER_SECRET_FILE"):
+    if addresses.is_local(host) and not _variable("PEER_SECRET_FILE"):
         # On loopback, kvstore would admit peers without a secret. A random secret excludes them.
         flags["peer-secret-file"] = memory_file(os.urandom(32).hex())
     return flags
