@@ -1,4 +1,4 @@
-// The format of a file with a password or a peer secret. python/kvcluster/cli/password_file.py
+// The format of a file with a password or a peer secret. python/kvcluster/text/secret_text.py
 // implements the same rules.
 #pragma once
 
@@ -15,8 +15,8 @@ inline constexpr BytesView kByteOrderMark = "\xEF\xBB\xBF";
   return text.substr(text.starts_with(kByteOrderMark) ? kByteOrderMark.size() : 0);
 }
 
-// Returns the one secret in `text`, or the two of a rotation, as views into it. Every line would be
-// a valid credential, so anything that resembles a comment or a note is refused.
+// Returns the secret on the first line of `text`, and that of a second line "also:SECRET", as views
+// into `text`. Any other line must be blank.
 // Errors: kInvalidArgument, which never quotes the text.
 [[nodiscard]] Result<std::vector<BytesView>> parse_secrets(BytesView text);
 

@@ -270,6 +270,7 @@ void declare_flags(CLI::App& app, std::vector<std::string>& peers, CliOptions& o
   app.add_option("--ports-file", options.ports_file,
                  "Write the bound ports to this file as JSON once the node is listening")
       ->type_name("FILE")
+      ->check(check_path)
       ->group("Logging and monitoring");
 }
 

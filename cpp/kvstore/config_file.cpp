@@ -5,13 +5,13 @@
 
 #include <CLI/CLI.hpp>
 #include <algorithm>
-#include <array>
 #include <filesystem>
 #include <iterator>
 #include <optional>
 #include <sstream>
 #include <vector>
 
+#include "base/flag_checks.hpp"
 #include "base/integer.hpp"
 #include "base/secret_text.hpp"
 
@@ -131,17 +131,6 @@ std::shared_ptr<CLI::Config> make_config_reader(const CLI::App& app) {
 
 bool is_path(const CLI::Option& option) {
   return option.get_type_name() == "FILE" || option.get_type_name() == "DIR";
-}
-
-std::string check_path(const std::string& path) {
-  const auto starts_with = [&path](const char* text) { return path.starts_with(text); };
-  if (std::ranges::none_of(path, [](unsigned char byte) { return byte < ' '; }) &&
-      std::ranges::none_of(std::array{" ", "\"", "'", "\u201c", "\u2018"}, starts_with) &&
-      !path.ends_with(' ')) {
-    return {};
-  }
-  return fmt::format(
-      "the path '{}' has a control character, or quotes or spaces around it. Remove them", path);
 }
 
 }  // namespace kvcluster::kvstore

@@ -18,8 +18,4 @@ namespace kvcluster::kvstore {
 
 [[nodiscard]] bool is_path(const CLI::Option& option);
 
-// Returns an error, or "". A carriage return or the quotes from an environment file would select
-// another directory.
-[[nodiscard]] std::string check_path(const std::string& path);
-
 }  // namespace kvcluster::kvstore

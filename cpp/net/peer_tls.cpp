@@ -12,7 +12,6 @@
 #include <utility>
 
 #include "base/check.hpp"
-#include "base/secret_text.hpp"
 
 namespace kvcluster::net {
 namespace {
@@ -127,11 +126,6 @@ Result<std::shared_ptr<const PeerTls>> PeerTls::make(BytesView secrets) {
                               kMinSecretBytes));
     }
     tls->keys_.push_back(derive_key(secret));
-    // Up to version 0.7.0, a node takes a byte order mark for a part of the secret, and accepts
-    // only that key. A node therefore dials with the secret as it is, and accepts both forms.
-    tls->keys_.push_back(derive_key(secret.starts_with(kByteOrderMark)
-                                        ? Bytes(without_bom(secret))
-                                        : Bytes(kByteOrderMark).append(secret)));
   }
   if (tls->keys_.empty()) return fail(ErrorCode::kInvalidArgument, "the peer secret is empty");
 

@@ -7,7 +7,7 @@
 #include <utility>
 
 #include "base/endpoint.hpp"
-#include "base/secret_text.hpp"
+#include "base/flag_checks.hpp"
 #include "kv/state/events/notifications.hpp"
 #include "net/ip_address.hpp"
 #include "net/peer_tls.hpp"
@@ -28,6 +28,19 @@ Status check_host(BytesView flag, const std::string& host) {
       fmt::format("{}: '{}' must be an IP address or a host name of at most 255 bytes, without a "
                   "port, brackets or whitespace",
                   flag, host));
+}
+
+Status check_paths(const NodeOptions& options) {
+  Status status;
+  for_each_setting(options, [&status]<typename Value>(const Setting& setting, const Value& value) {
+    if constexpr (std::is_same_v<Value, std::string>) {
+      const BytesView unit = setting.unit == kNoFlag ? "" : setting.unit;
+      if (setting.details.is_secret || (unit != "FILE" && unit != "DIR")) return;
+      if (const std::string error = check_path(value); !error.empty())
+        status = invalid_option(fmt::format("--{}: {}", setting.name, error));
+    }
+  });
+  return status;
 }
 
 Status check_listeners(const NodeOptions& options) {
@@ -98,7 +111,7 @@ Status check_peer_secret(const NodeOptions& options) {
 
 Status check_password(const NodeOptions& options) {
   const std::vector<BytesView> passwords = split_secrets(options.password);
-  const std::vector<BytesView> secrets = split_secrets(without_bom(options.peer_secret));
+  const std::vector<BytesView> secrets = split_secrets(options.peer_secret);
   if (std::ranges::find_first_of(passwords, secrets) != passwords.end()) {
     return invalid_option(
         "the password must differ from the peer secret, or any client could act as a member of the "
@@ -239,6 +252,7 @@ std::vector<Endpoint> join_addresses(const NodeOptions& options) {
 Status check(const NodeOptions& options) {
   if (options.id == kNoNode) return invalid_option("the node ID must be at least 1");
   if (options.data_dir.empty()) return invalid_option("a data directory is required");
+  KV_TRY(check_paths(options));
   KV_TRY(check_listeners(options));
   KV_TRY(check_addresses(options));
   KV_TRY(check_peers(options));

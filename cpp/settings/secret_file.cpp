@@ -50,9 +50,12 @@ Result<std::string> read_secret_file(BytesView flag, const std::string& path) {
     if (line.size() > kMaxSecretBytes)
       return invalid(fmt::format("a line is longer than {} bytes", kMaxSecretBytes));
   }
-  // See PeerTls::make().
-  const bool keeps_bom = flag == "peer-secret-file" && buffer.starts_with(kByteOrderMark);
-  return fmt::format("{}{}", keeps_bom ? kByteOrderMark : "", fmt::join(*lines, "\n"));
+  std::string secrets = fmt::format("{}", fmt::join(*lines, "\n"));
+  // A member of version 0.8.0 with the same file dials with the byte order mark in its key.
+  // Refusing that key would cost the cluster its quorum in a rolling upgrade.
+  if (flag == "peer-secret-file" && buffer.starts_with(kByteOrderMark))
+    secrets += fmt::format("\n{}{}", kByteOrderMark, lines->front());
+  return secrets;
 }
 
 std::vector<BytesView> split_secrets(BytesView secrets) {

@@ -176,8 +176,8 @@ inline constexpr auto kRows<NodeOptions> = std::to_array<Row<NodeOptions>>({
      {"peer-secret-file", "FILE",
       "Shared secret that authenticates and encrypts peer connections with TLS. Required unless "
       "--host has only loopback addresses. All nodes must use the same secret",
-      Details{.argument_help = "FILE holds only the secret. During a rotation, put the other "
-                               "secret on a second line, and the node accepts both",
+      Details{.argument_help = "FILE holds only the secret. During a rotation, the node also "
+                               "accepts the secret of a second line `also:SECRET`",
               .is_secret = true,
               .python = "peer_secret"}}},
     {&NodeOptions::plain_peers,
@@ -216,8 +216,8 @@ inline constexpr auto kRows<NodeOptions> = std::to_array<Row<NodeOptions>>({
       "Accept Redis Cluster clients too. CLUSTER describes one shard whose primary is the leader"}},
     {&NodeOptions::password,
      {"requirepass-file", "FILE", "Password that clients must send with AUTH",
-      Details{.argument_help = "FILE holds only the password. During a rotation, put the other "
-                               "password on a second line, and the node accepts both. The file is "
+      Details{.argument_help = "FILE holds only the password. During a rotation, the node also "
+                               "accepts the password of a second line `also:PASSWORD`. The file is "
                                "reloaded when it changes",
               .is_secret = true,
               .python = "password"}}},

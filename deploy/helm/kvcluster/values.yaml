@@ -37,6 +37,7 @@ settings:
 clusterEnabled: false
 
 # By default, the password is generated. It is the key `password` of the Secret NAME-auth.
+# A password is one line. During a rotation, a second line `also:PASSWORD` holds the other one.
 auth:
   # A password of your choice. It becomes the key `password` of the Secret NAME-password.
   password: ""

@@ -15,11 +15,12 @@ import typer
 from kvcluster.admin.tls_connection import TlsConnection
 from kvcluster.cli.background import DEFAULT_DIRECTORY, BackgroundCluster
 from kvcluster.cli.help_format import in_range
-from kvcluster.cli.password_file import read_password
+from kvcluster.cli.memory_file import is_memory_file
 from kvcluster.cli.redis_server import container
 from kvcluster.cli.units import duration_option
 from kvcluster.client.directory import DEFAULT_PORT, Address, format_address, parse_address
 from kvcluster.client.sync import Client
+from kvcluster.text.secret_text import parse_secrets
 
 Seconds = Annotated[float, duration_option("Time limit, in seconds or with a unit: 500ms, 2m.")]
 
@@ -102,7 +103,9 @@ class Credentials:
         if (file := self.password_file) is None:
             return "" if self.user else None
         try:
-            return read_password(file)
+            with file.open("rb") as stream:
+                text = stream.read().decode(errors="surrogateescape")
+                return text if is_memory_file(stream) else parse_secrets(text)[0]
         except OSError as error:
             raise ValueError(
                 f"{self._origin('password_file')} {file} cannot be read: {error.strerror}"

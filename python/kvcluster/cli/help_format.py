@@ -43,7 +43,7 @@ class PlainGroup(TyperGroup):
 
 
 class PlainUsage(TyperCommand):
-    """A command that refuses empty arguments, and whose help shows KEY instead of {key}."""
+    """A command that refuses what a shell has not expanded. Its help shows KEY, not {key}."""
 
     def get_params(self, context: Any) -> list[Any]:
         return _without_types(super().get_params(context))
@@ -58,6 +58,12 @@ class PlainUsage(TyperCommand):
             words = value if isinstance(value, (list, tuple)) else [value]
             if "" in words and name not in _MAY_BE_EMPTY:
                 context.fail(f"{_label(parameter)} is empty")
+            is_path = parameter.metavar in ("FILE", "DIR")
+            if is_path and any(str(word).startswith("~") for word in words):
+                context.fail(
+                    f"{_label(parameter)} starts with ~, which the shell has not expanded. "
+                    "Write the absolute path"
+                )
         return super().parse_args(context, args)
 
     def collect_usage_pieces(self, context: Any) -> list[str]:

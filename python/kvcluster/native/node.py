@@ -32,6 +32,7 @@ from kvcluster._core.state import Limits
 from kvcluster.client import replies
 from kvcluster.client.replies import Checksums, NodeStatus, StateHash
 from kvcluster.errors import NodeFailed, Unavailable
+from kvcluster.text.secret_text import parse_secrets
 
 _US_PER_MS = 1000
 _DEFAULTS = NodeOptions(1, "")
@@ -93,8 +94,8 @@ class Node:
         follower_mode: How a follower handles commands that need the leader.
         cluster_enabled: Accept Redis Cluster clients too.
         password: Password of the default user.
-        peer_secret: Random secret of at least 32 characters, shared by all nodes. A second line
-            holds another accepted secret, for rotation.
+        peer_secret: Random secret of at least 32 characters, shared by all nodes. During a
+            rotation, the node also accepts the secret of a second line `also:SECRET`.
         plain_peers: Also connect to and accept peers without a secret.
         tls_cert_file: Certificate that enables TLS for clients. Reloaded when it changes.
         tls_key_file: Private key of the certificate.
@@ -179,8 +180,8 @@ class Node:
             replaces=replaces or 0,
             follower_mode=FollowerMode[follower_mode.upper()],
             cluster_enabled=cluster_enabled,
-            password=password or "",
-            peer_secret=peer_secret or "",
+            password=_secrets("password", password or ""),
+            peer_secret=_secrets("peer_secret", peer_secret or ""),
             plain_peers=plain_peers,
             tls_cert_file=str(tls_cert_file or ""),
             tls_key_file=str(tls_key_file or ""),
@@ -363,3 +364,11 @@ class Node:
 
 
 __all__ = ["ClientLimits", "Limits", "Node", "StorageSizes"]
+
+
+def _secrets(name: str, text: str) -> str:
+    """The node accepts each line of the result, so several lines follow the rules of a file."""
+    try:
+        return "\n".join(parse_secrets(text)) if "\n" in text else text
+    except ValueError as error:
+        raise ValueError(f"{name}: {error}") from None

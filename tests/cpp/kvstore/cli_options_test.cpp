@@ -419,6 +419,25 @@ TEST(CliOptions, RejectsPathWithRemainsOfAnEnvironmentFile) {
   EXPECT_EQ(parse_ok("", {"KVSTORE_DATA_DIR=/Al's data"}).data_dir, "/Al's data");
 }
 
+TEST(CliOptions, RejectsTildeInEveryPath) {
+  for (const std::string name :
+       {"data-dir", "unixsocket", "peer-secret-file", "requirepass-file", "tls-cert-file",
+        "tls-key-file", "tls-ca-file", "dump-file", "dump-link", "log-file", "ports-file"}) {
+    EXPECT_TRUE(contains(parse_error("--" + name + "=~/kv"), "starts with ~")) << name;
+    EXPECT_TRUE(contains(config_error(name + " = '~ada/kv'"), "starts with ~")) << name;
+  }
+  EXPECT_TRUE(contains(parse_error("", {"KVSTORE_DATA_DIR=~"}), "KVSTORE_DATA_DIR"));
+  EXPECT_EQ(parse_ok("--data-dir ./~/kv").data_dir, "./~/kv");
+}
+
+// The second key lets a member of version 0.8.0 with the same file connect.
+TEST(CliOptions, PeerSecretWithByteOrderMarkDialsWithoutItAndAcceptsBoth) {
+  const std::string secret(32, 's');
+  const TemporaryFile file("\ufeff" + secret + "\r\n", 0600);
+  EXPECT_EQ(parse_ok("--peer-secret-file " + file.path()).peer_secret,
+            secret + "\n\ufeff" + secret);
+}
+
 TEST(CliOptions, NeverTurnsAllAutomaticDumpsOff) {
   const std::string flags = "--dump-file d --dump-link l --dump-at-stop --dump-interval-ms ";
   EXPECT_EQ(parse_ok(flags + "never").dump_interval, Duration::zero());
@@ -476,8 +495,8 @@ TEST(CliOptions, ErrorNamesTheVariable) {
 
 TEST(CliOptions, NoPasswordMayEqualAPeerSecret) {
   const std::string shared(32, 's');
-  const TemporaryFile passwords("first\n" + shared, 0600);
-  const TemporaryFile secrets(std::string(32, 'x') + "\n" + shared, 0600);
+  const TemporaryFile passwords("first\nalso:" + shared, 0600);
+  const TemporaryFile secrets(std::string(32, 'x') + "\nalso:" + shared, 0600);
   const TemporaryFile marked("\ufeff" + shared, 0600);
   EXPECT_TRUE(contains(parse_error("--requirepass-file " + passwords.path() +
                                    " --peer-secret-file " + marked.path()),

@@ -399,7 +399,7 @@ def test_different_password_is_a_warning_but_a_rotation_is_not(
     result = status(cluster, "--check", "--json", "--password-file", str(common))
     names = [warning["name"] for warning in json.loads(result.stdout)["warnings"]]
     assert (result.returncode, names) == (1, ["passwords_differ", "password_refused"])
-    own.write_text("new-secret\nold-secret")
+    own.write_text("new-secret\nalso:old-secret")
     wait_for_warnings(cluster)
 
 

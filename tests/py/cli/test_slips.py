@@ -25,6 +25,7 @@ from kvcluster.cli import background
 from kvcluster.cli.app import app
 from kvcluster.errors import Corruption
 from kvcluster.native.binaries import find_binary
+from kvcluster.native.node import Node
 from tests.harness.servers import redis_server
 from tests.py.support.processes import kvcluster
 
@@ -127,6 +128,14 @@ def test_every_command_refuses_empty_arguments() -> None:
                 preceding += " 1"
             elif not parameter.is_flag:
                 assert "is empty" in usage(f"{path} {parameter.opts[0]} ''", 2)
+    assert not list(Path().iterdir())
+
+
+def test_unexpanded_tilde_creates_no_directory() -> None:
+    for command in ("up --dir=~/a", "init --out=~/a", "restore b --data-dir=~/a"):
+        assert "starts with ~" in usage(command, 2)
+    with pytest.raises(ValueError, match="--data-dir: the path '~/a' starts with ~"):
+        Node(1, data_dir="~/a").start()
     assert not list(Path().iterdir())
 
 

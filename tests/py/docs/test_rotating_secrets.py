@@ -76,7 +76,7 @@ def test_password_rotates_without_a_restart(cluster: LocalCluster, tmp_path: Pat
         with load(cluster, "old"):
             subprocess.run(["bash", "-c", ADD_PASSWORD], cwd=tmp_path, check=True)
             wait_for_all_logs(cluster, "reloaded the password file: 2 passwords")
-        old, new = (tmp_path / "password").read_text().split()
+        old, new = (tmp_path / "password").read_text().strip().split("\nalso:")
         assert all(accepts(cluster, node, word) for node in cluster.ids for word in (old, new))
         with load(cluster, new):
             subprocess.run(["bash", "-c", REMOVE_PASSWORD], cwd=tmp_path, check=True)

@@ -8,8 +8,9 @@ from pathlib import Path
 import pytest
 import redis
 
-from kvcluster import LocalCluster
+from kvcluster import Client, LocalCluster
 from kvcluster.native.binaries import find_binary
+from kvcluster.native.node import Node
 from tests.harness.commands import capture
 from tests.py.support.clusters import PatientCluster, StartCluster
 from tests.py.support.processes import kvcluster
@@ -17,15 +18,16 @@ from tests.py.support.timing import wait_for_log
 
 PASSWORD = "#1 horse: é"
 REFUSED = [
-    (b"# Redis password\nsecret\n", "starts with '#'"),
-    (b"secret\n#old\n", "starts with '#'"),
-    (b"secret\nlogin: default\n", "second line has a space"),
-    (b"secret\n \n", "whitespace"),
+    (b"Redis password:\nsecret\n", "there is a second line"),
+    (b"A" * 64 + b"\nzQ==\n", "there is a second line"),
+    (b"secret\r \rEOF", "there is a second line"),
+    (b"also:new\n", "first line starts with 'also:'"),
+    (b"secret\nalso:\n", "no secret follows"),
+    (b"secret\nalso: new\n", "whitespace"),
     (b"secret \r\n", "whitespace"),
     (b"\tsecret", "whitespace"),
     ("secret\u00a0\n".encode(), "whitespace"),
-    (b"secret\nnew\n\nolder\n", "third line"),
-    (b"secret\nnew" + b"\n" * 2000 + b"older", "third line"),
+    (b"secret\nalso:new" + b"\n" * 2000 + b"also:older", "third line"),
     ("secret\r\n".encode("utf-16"), "NUL byte"),
     (b"\nsecret", "first line is empty"),
     ("\ufeff".encode(), "first line is empty"),
@@ -47,13 +49,12 @@ def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LocalCluster]:
 
 
 @pytest.mark.parametrize(
-    "form", ["{}", "{}\n\n", "{}\r", "\ufeff{}\r\n", "{}\r\n\r\nnew\r\n"], ids=ascii
+    "form", ["{}", "{}\n \u00a0\n", "{}\r", "\ufeff{}\r\n", "{}\r\n\r\nalso:#a b\r\n"], ids=ascii
 )
 def test_every_program_reads_the_password(node: LocalCluster, tmp_path: Path, form: str) -> None:
-    password = "plain" if "new" in form else PASSWORD
     with redis.Redis(port=node.port(1), password=PASSWORD) as client:
-        client.execute_command("ACL", "SETUSER", "app", "reset", "on", f">{password}", "+@all")
-    file = write(tmp_path / "password", form.format(password).encode())
+        client.execute_command("ACL", "SETUSER", "app", "reset", "on", f">{PASSWORD}", "+@all")
+    file = write(tmp_path / "password", form.format(PASSWORD).encode())
     flags = ("--nodes", node.address(1), "--user", "app", "--password-file", file)
     assert capture(find_binary("kv_client"), *flags, "ping").returncode == 0
     assert kvcluster("status", *flags).returncode == 0
@@ -72,6 +73,15 @@ def test_every_program_gives_the_reason(tmp_path: Path, content: bytes, reason: 
     ):
         assert result.returncode == 2
         assert reason in " ".join(result.stderr.split())
+
+
+def test_embedded_node_needs_the_prefix_too(tmp_path: Path) -> None:
+    with pytest.raises(ValueError, match="password: there is a second line"):
+        Node(1, data_dir=tmp_path, password="label\nsecret\n")
+    with Node(1, data_dir=tmp_path, password="old\nalso:new\n") as node:
+        for password in ("old", "new"):
+            with Client([node.address], password=password) as client:
+                assert client.set("k", "v")
 
 
 def test_refused_reload_keeps_the_password(start_cluster: StartCluster, tmp_path: Path) -> None:

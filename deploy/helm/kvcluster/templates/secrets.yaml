@@ -30,6 +30,9 @@ by which Argo CD would prune them.
 {{- end }}
 
 {{- if and $auth.password (not $auth.existingSecret) }}
+{{- if not (regexMatch `^[^\r\n]+([\r\n]\s*also:[^\r\n]+)?\s*$` $auth.password) }}
+{{- fail "auth.password must be one line. For a rotation, add a second line that starts with 'also:'." }}
+{{- end }}
 ---
 apiVersion: v1
 kind: Secret
