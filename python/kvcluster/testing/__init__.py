@@ -31,7 +31,9 @@ if TYPE_CHECKING:
     from kvcluster.testing.recorded_client import RecordedClient
     from kvcluster.testing.samples import Sampler
     from kvcluster.testing.simulated.cluster import SimulatedCluster
+    from kvcluster.testing.simulated.coverage import Coverage
     from kvcluster.testing.simulated.errors import SimulationError, TaskKilled
+    from kvcluster.testing.simulated.seed_search import search_seeds
     from kvcluster.testing.simulated.task import Task
     from kvcluster.testing.waiting import wait_until
 else:
@@ -51,7 +53,9 @@ else:
             "kvcluster.testing.recorded_client": ["RecordedClient"],
             "kvcluster.testing.samples": ["Sampler"],
             "kvcluster.testing.simulated.cluster": ["SimulatedCluster"],
+            "kvcluster.testing.simulated.coverage": ["Coverage"],
             "kvcluster.testing.simulated.errors": ["SimulationError", "TaskKilled"],
+            "kvcluster.testing.simulated.seed_search": ["search_seeds"],
             "kvcluster.testing.simulated.task": ["Task"],
             "kvcluster.testing.waiting": ["wait_until"],
             "kvcluster.process.timeline": ["Event"],
@@ -65,6 +69,7 @@ __all__ = [
     "CommandFault",
     "CommandTarget",
     "ContentHash",
+    "Coverage",
     "Event",
     "FaultNotFired",
     "History",
@@ -80,5 +85,6 @@ __all__ = [
     "Trial",
     "assert_linearizable",
     "run_chaos",
+    "search_seeds",
     "wait_until",
 ]

@@ -277,6 +277,10 @@ class CommandFaults:
             return [str(fault) for fault in self._pending if not fault.is_optional]
 
     @property
+    def hit_commands(self) -> list[Command]:
+        return [fault.command for fault in list(self._fired) if fault.command is not None]
+
+    @property
     def hint(self) -> str:
         """Names the commands that the pending faults have seen. Empty if none is pending."""
         with self._lock:

@@ -10,7 +10,7 @@ from kvcluster.client.blocking import BLOCKING_COMMANDS
 from kvcluster.testing.command_faults import Command, CommandFault, CommandFaults, Stage
 
 # From one of these on, a connection no longer gets exactly one reply for each command.
-_STREAMING = {
+STREAMING = {
     *("KV.BACKUP", "KV.WATCH", "MONITOR", "PSYNC", "REPLCONF", "SYNC"),
     *("SUBSCRIBE", "PSUBSCRIBE", "SSUBSCRIBE", "UNSUBSCRIBE", "PUNSUBSCRIBE", "SUNSUBSCRIBE"),
 }
@@ -33,6 +33,9 @@ class Conversation:
     Args:
         on_command: Receives each command before the faults see it.
         on_reply: Receives each reply in the same way.
+
+    Attributes:
+        reply_bytes: The length of the replies and push messages so far.
     """
 
     def __init__(
@@ -43,6 +46,7 @@ class Conversation:
     ) -> None:
         self.requests = RequestReader()
         self.replies = ReplyReader()
+        self.reply_bytes = 0
         self._faults = faults
         self._on_command = on_command
         self._on_reply = on_reply
@@ -99,6 +103,7 @@ class Conversation:
         while self._unanswered or not self._is_streaming:
             if (data := self.replies.next()) is None:
                 return b"".join(ready), None
+            self.reply_bytes += len(data)
             succeeded = self._complete(data)
             self._finish_late_requests()
             if self._loss is Stage.REPLY:
@@ -132,7 +137,7 @@ class Conversation:
             if b"SETNAME" in upper[:-1]:
                 self._client = words[upper.index(b"SETNAME") + 1].decode(errors="replace")
             self._is_streaming |= upper[:2] == [b"CLIENT", b"REPLY"]
-        self._is_streaming |= name in _STREAMING
+        self._is_streaming |= name in STREAMING
         return Command(name, words, self._client)
 
     def _complete(self, reply: bytes) -> list[Command]:

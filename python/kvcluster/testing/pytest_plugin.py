@@ -30,12 +30,12 @@ if TYPE_CHECKING:
     from kvcluster.native.history import History
     from kvcluster.testing.local_cluster import LocalCluster
     from kvcluster.testing.simulated.cluster import SimulatedCluster
-    from kvcluster.testing.simulated.seed_search import Search
+    from kvcluster.testing.simulated.pytest_search import PytestSearch
 
     ClusterFactory = Callable[..., LocalCluster]
 
 _SECTION = "kvcluster"
-_SEARCH: pytest.StashKey[Search] = pytest.StashKey()
+_SEARCH: pytest.StashKey[PytestSearch] = pytest.StashKey()
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -61,6 +61,18 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         "--kv-seeds", type=int, metavar="N", help="number of seeds for the tests marked kv_seeds"
     )
     group.addoption(
+        "--kv-first-seed",
+        type=int,
+        default=1,
+        metavar="N",
+        help="first seed for the tests marked kv_seeds (default: 1)",
+    )
+    group.addoption(
+        "--kv-places",
+        action="store_true",
+        help="list the places of a passing test that random faults have not hit",
+    )
+    group.addoption(
         "--kv-faults",
         type=lambda names: names.split(","),
         metavar="NAMES",
@@ -72,7 +84,7 @@ def pytest_configure(config: pytest.Config) -> None:
     for marker in (
         "kv_nodes(count): number of nodes in `kv_cluster` or `kv_sim`",
         "kv_options(**arguments): arguments for this test's clusters",
-        "kv_seeds(count): run a test of `kv_sim` with the seeds from 1 to `count`",
+        "kv_seeds(count): run a test of `kv_sim` with `count` seeds",
     ):
         config.addinivalue_line("markers", marker)
 
@@ -103,15 +115,10 @@ class _Resources:
         self._stack.callback(cluster.close)
         return cluster.start(on_failure=self.save_artifacts)
 
-    def simulate(self, search: Search, **arguments: Any) -> SimulatedCluster:
+    def simulate(self, search: PytestSearch, **arguments: Any) -> SimulatedCluster:
         """Starts the simulated cluster of the search's current run."""
-        from kvcluster.testing.simulated.cluster import SimulatedCluster
-
-        run = search.run
-        arguments = {**self._arguments, **arguments, "seed": run.seed, "only_faults": run.only}
-        cluster = run.cluster = SimulatedCluster(**arguments)
-        cluster._needs_random_fault = run.is_reported and not search.fault_counts
-        self.seed, self._saves_artifacts = run.seed, run.is_reported
+        cluster = search.new_cluster(**self._arguments | arguments)
+        self.seed, self._saves_artifacts = cluster.seed, search.run.is_reported
         self._clusters.append(cluster)
         # The end of the test's call has checked the cluster, or has reported a failure.
         self._stack.callback(cluster._release)
@@ -208,14 +215,15 @@ def _size(item: pytest.Item) -> dict[str, int]:
     return {} if marker is None else {"nodes": marker.args[0]}
 
 
-def _search(item: pytest.Item) -> Search:
-    from kvcluster.testing.simulated.seed_search import Run, Search
+def _search(item: pytest.Item) -> PytestSearch:
+    from kvcluster.testing.simulated.pytest_search import PytestSearch
+    from kvcluster.testing.simulated.seed_search import Run
 
     if _SEARCH not in item.stash:
         options = [item.config.getoption("--kv-seed")]
         options += [each.kwargs.get("seed") for each in item.iter_markers("kv_options")]
         seed = next((each for each in options if each is not None), 1)
-        item.stash[_SEARCH] = Search(item, Run(seed, item.config.getoption("--kv-faults")))
+        item.stash[_SEARCH] = PytestSearch(item, Run(seed, item.config.getoption("--kv-faults")))
     return item.stash[_SEARCH]
 
 
@@ -253,7 +261,8 @@ def pytest_search_seeds(item: pytest.Item) -> Generator[None, object, None]:
     with suppress(ValueError):  # The setup reports it.
         count = _seed_count(item)
     if count and item.config.getoption("--kv-seed") is None and _search(item).run.is_reported:
-        _search(item).try_seeds(count)
+        first = item.config.getoption("--kv-first-seed")
+        _search(item).try_seeds(range(first, first + count))
     yield
 
 
@@ -279,7 +288,7 @@ def pytest_runtest_call(item: pytest.Item) -> None:
         item.user_properties.append((_SECTION, summary))
 
 
-@pytest.hookimpl(hookwrapper=True)
+@pytest.hookimpl(hookwrapper=True, tryfirst=True)  # It sees what other plugins make of the report.
 def pytest_runtest_makereport(
     item: pytest.Item, call: pytest.CallInfo[None]
 ) -> Generator[None, Any, None]:
@@ -292,7 +301,7 @@ def pytest_runtest_makereport(
     report: pytest.TestReport = (yield).get_result()
     lines = []
     if (search := item.stash.get(_SEARCH, None)) is not None:
-        lines += search.on_report(report, has_failed=bool(has_failed))
+        lines += search.on_report(report, has_raised=bool(has_failed))
     if report.failed:  # This report shows the failed nodes, so they must not fail later tests.
         for cluster in _open_clusters():
             cluster.dismiss_failures()

@@ -57,7 +57,7 @@ IMPORT_ALL = """
 import importlib, pkgutil, sys
 import kvcluster
 
-excluded = (".__main__", ".pytest_plugin", ".seed_search", ".lib", *sys.argv[1:])
+excluded = (".__main__", ".pytest_plugin", ".pytest_search", ".lib", *sys.argv[1:])
 for module in pkgutil.walk_packages(kvcluster.__path__, "kvcluster."):
     if not any(part in module.name for part in excluded):
         importlib.import_module(module.name)

@@ -47,7 +47,7 @@ def test_correct_shop_passes(shop):
     )
     result.assert_outcomes(passed=3)
     result.stdout.fnmatch_lines(
-        [f"*[[]Shop]: {seeds} seeds passed with * faults; * had no fault"] * 3
+        [f"*[[]Shop]: {seeds} seeds passed with * faults; ? of ? place* never hit*"] * 3
     )
 
 
@@ -107,9 +107,10 @@ def test_reports(pytester, monkeypatch):
     result = run(pytester, SEARCHES)
     result.assert_outcomes(passed=2, failed=4, errors=1, warnings=1)
     for lines in (
-        ["E*node ?: became LEADER*", "E*test: INCRBY n 1 -> 1", "E* reply to INCRBY n 1 lost"],
-        ["Seed * failed. It needs 1 of its * faults:", "  0.INCRBY.1: reply to INCRBY n 1 lost"],
-        ["Replay it: pytest *::test_repeat --kv-seed=*", "PYTHONHASHSEED was not set*"],
+        ["E*node ?: became LEADER*", "E*test: INCRBY n 1 -> (no reply)*", "E*INCRBY n 1 lost"],
+        ["Seed * failed. It needs 1 of its *:", "  0.INCRBY.1:lose_reply: * at test_reports.py:*"],
+        ["Replay it: pytest *::test_repeat --kv-seed=* --kv-faults=0.INCRBY.1:lose_reply"],
+        ["PYTHONHASHSEED was not set*"],
         ["*FaultNotFired: 3 seeds passed, but no fault was injected"],
         ["Seed 2 failed. No fault was injected.", "*command 1 was `test: SET n 1 GET`, and then*"],
         ["*use kv_seeds with the fixture kv_sim*"],
@@ -145,6 +146,51 @@ def test_methods_are_searched_like_functions(pytester):
     result.stdout.fnmatch_lines(["E*The timeline of seed 2:", "Seed 2 failed*"])
 
 
+SOFT_FAILURES = """
+import pytest
+
+pytestmark = pytest.mark.kv_seeds(4)
+
+def test_soft(kv_sim, request):
+    request.node.is_wrong = kv_sim.seed == 12
+
+@pytest.mark.xfail(strict=True)
+def test_expected(kv_sim):
+    assert kv_sim.seed != 12
+
+def test_skips_and_gaps(kv_sim):
+    if kv_sim.seed > 11:
+        pytest.skip()
+    kv_sim.inject_random_faults(["lose_reply"], max_faults=1)
+    client = kv_sim.client()
+    for command in ("GET", "TTL", "TYPE"):
+        client.execute_command(command, "n")
+"""
+SOFT_PLUGIN = """
+import pytest
+
+@pytest.hookimpl(hookwrapper=True, tryfirst=True)
+def pytest_runtest_makereport(item, call):
+    report = (yield).get_result()
+    if call.when == "call" and getattr(item, "is_wrong", False):
+        report.outcome, report.longrepr = "failed", "a soft check has failed"
+"""
+
+
+def test_summary_counts_only_the_seeds_that_have_passed(pytester):
+    pytester.makeconftest(SOFT_PLUGIN)
+    result = run(pytester, SOFT_FAILURES, "--kv-first-seed=10", "--kv-places")
+    result.assert_outcomes(passed=1, failed=1, xfailed=1)
+    result.stdout.fnmatch_lines(
+        [
+            "a soft check has failed",
+            "Replay it: *::test_soft --kv-seed=12",
+            "*test_skips_and_gaps: 2 seeds passed with 2 faults; 1 of 3 places never hit",
+            "  never hit: TYPE at test_summary_*.py:18",
+        ]
+    )
+
+
 HISTORY = """
 import pytest
 from kvcluster.testing import RecordedClient
@@ -159,7 +205,9 @@ def test_history(kv_sim, kv_history):
 def test_failure_in_a_teardown_has_a_timeline(pytester):
     result = run(pytester, HISTORY)
     result.assert_outcomes(passed=1, errors=1)
-    result.stdout.fnmatch_lines(["*not linearizable", "*test: GET unrecorded -> 1", "Replay it: *"])
+    result.stdout.fnmatch_lines(
+        ["*not linearizable", "*test: GET unrecorded -> 1 *", "Replay it: *"]
+    )
 
 
 TIMED = """

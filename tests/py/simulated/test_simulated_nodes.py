@@ -142,7 +142,8 @@ def test_timeline_keeps_the_order_within_one_instant(kv_sim):
     kv_sim.on_command("GET").lose_request()
     with pytest.raises(redis.ConnectionError):
         client.get("n")
-    lines = [line.split(maxsplit=1)[1] for line in kv_sim.timeline_text(full=False).splitlines()]
+    text = kv_sim.timeline_text(full=False)
+    lines = [line.split(maxsplit=1)[1].partition("  # ")[0] for line in text.splitlines()]
     assert lines[-3:] == [
         "** clock of node 1 stepped by +1 s",
         "test: GET n -> (no reply)",

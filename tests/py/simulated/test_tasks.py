@@ -39,15 +39,6 @@ def test_only_an_exit_with_an_error_fails_a_task(kv_sim):
         kv_sim.spawn(sys.exit, 1).result()
 
 
-def test_error_of_a_thread_names_the_seed(monkeypatch):
-    failures = []
-    monkeypatch.setattr(threading, "excepthook", failures.append)
-    with SimulatedCluster(1, seed=7) as cluster:
-        threading.Thread(target=divmod, args=(1, 0)).start()
-        cluster.sleep(1)
-    assert failures[0].exc_value.__notes__ == ["The thread failed with seed 7."]
-
-
 def test_error_that_nobody_reads_is_raised_at_the_end():
     with pytest.raises(ZeroDivisionError), SimulatedCluster(1) as cluster:
         cluster.spawn(divmod, 1, 0)

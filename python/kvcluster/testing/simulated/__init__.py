@@ -4,5 +4,7 @@
 - `scheduler` runs one thread at a time, and advances the nodes while all threads wait.
 - `interception` makes clocks, locks, threads and redis-py's sockets use that scheduler.
 - `connections` implements those sockets.
-- `random_faults` draws a fault for each command, and `seed_search` tries seeds under pytest.
+- `random_faults` injects faults at commands, and `coverage` aims them at untried `places`.
+- `seed_search` tries seeds and reduces a failure, and `pytest_search` does so under pytest.
+- `unseen_errors` collects the failures of threads, and `report` formats the timeline.
 """

@@ -38,9 +38,11 @@ from kvcluster.testing.simulated.parts import (
 )
 from kvcluster.testing.simulated.proxy import SimulatedProxy
 from kvcluster.testing.simulated.random_faults import KINDS, RandomFaults
-from kvcluster.testing.simulated.report import timeline_lines
+from kvcluster.testing.simulated.report import summary_lines, timeline_lines
 from kvcluster.testing.simulated.scheduler import Scheduler
 from kvcluster.testing.simulated.task import Task
+from kvcluster.testing.simulated.unseen_errors import UnseenErrors
+from kvcluster.testing.waiting import attach_note
 
 T = TypeVar("T")
 # The flags for which a simulation has no counterpart.
@@ -51,6 +53,7 @@ _REAL_ONLY = re.compile(
 _NO_FAULTS = {
     *("healed", "healed_links", "healed_disk", "freed_disk", "restarted", "resumed"),
     *("added", "removed", "task_restarted", "task_resumed", "task_failed"),
+    "released_request",
 }
 
 
@@ -120,6 +123,7 @@ class SimulatedCluster(ClusterMembers):
         self._random_faults = RandomFaults(self, self._scheduler, seed, only_faults)
         self._connections.on_command = self._random_faults.on_command
         self._needs_random_fault = True
+        self._unseen = UnseenErrors(partial(self._record, 0, "task_failed"))
         self._tasks: list[Task[Any]] = []
         self._commands_before: list[int] = []  # For each action.
         self._stack = contextlib.ExitStack()
@@ -132,6 +136,7 @@ class SimulatedCluster(ClusterMembers):
             SimulatedCluster.current = self
             stack.callback(setattr, SimulatedCluster, "current", None)
             stack.enter_context(intercepting(self._scheduler, self._connections, self.seed))
+            stack.enter_context(self._unseen.watching())
             stack.callback(self._close_disks)
             stack.callback(self._connections.close)
             stack.callback(self._scheduler.close)
@@ -146,7 +151,8 @@ class SimulatedCluster(ClusterMembers):
     def close(self) -> None:
         """Kills the remaining tasks and threads, and restores real time. Idempotent.
 
-        It raises the exception of a task whose `result` nobody has read, and `NodeFailed`.
+        It raises the exception of a thread, or of a task whose `result` nobody has read, and
+        `NodeFailed`.
         """
         self._close(sys.exception())
 
@@ -173,8 +179,8 @@ class SimulatedCluster(ClusterMembers):
 
     @property
     def random_faults(self) -> dict[str, str]:
-        """Describes the random faults so far, by name."""
-        return self._random_faults.injected
+        """Describes the random faults so far, by name, such as `2.GET.3:lose_reply`."""
+        return {name: str(fault) for name, fault in self._random_faults.injected.items()}
 
     def sleep(self, seconds: float) -> None:
         """Lets virtual time pass, as `time.sleep` does."""
@@ -211,12 +217,12 @@ class SimulatedCluster(ClusterMembers):
     def inject_random_faults(self, kinds: Collection[str] = KINDS, *, max_faults: int = 4) -> None:
         """Draws faults for the commands that follow, until `recover` or `heal`.
 
-        A fault ends by itself after at most 5 seconds, and only one node fails at a time. A paused
-        task often waits for about the last TTL that it has set, of up to a minute.
+        A search chooses them, and otherwise the seed does. Only one node fails at a time.
 
         Args:
-            kinds: Some of `kill`, `cut_power`, `pause`, `isolate`, `lose_request`, `lose_reply`,
-                `hold_reply`, `pause_task` and `kill_task`.
+            kinds: Some of `kill`, `cut_power`, `pause`, `isolate`, `silence_connections`,
+                `lose_request`, `lose_reply`, `hold_request`, `hold_reply`, `pause_task`,
+                `kill_task_before` and `kill_task`, which includes `kill_task_before`.
         """
         self._random_faults.start(kinds, max_faults)
 
@@ -274,7 +280,17 @@ class SimulatedCluster(ClusterMembers):
         rows: list[Sent | Event] = list(self._connections.sent)
         for position, action in reversed([*zip(self._commands_before, self._actions, strict=True)]):
             rows.insert(position, action)
-        return "\n".join(timeline_lines(rows + self._logged_events(), full=full))
+        hit = {fault.sent.command for fault in self._random_faults.injected.values()}
+        hit.update(self._command_faults.hit_commands)
+        rows += self._logged_events()
+        return "\n".join(timeline_lines(rows) if full else summary_lines(rows, hit))
+
+    def attach_timeline(self, error: BaseException) -> None:
+        """Adds the timeline to the notes of `error`, and any failure that may have caused it."""
+        super().attach_timeline(error)
+        self._scheduler.check_children()
+        if (failure := self._scheduler.failure) not in (None, error):
+            attach_note(error, "The simulation has failed: ", str(failure))
 
     def save_artifacts(self, destination: str | Path) -> None:
         """Saves the timeline to the directory `destination`."""
@@ -290,7 +306,8 @@ class SimulatedCluster(ClusterMembers):
             self._scheduler.check_turn()
 
     def _record(self, node: int, name: str, message: str) -> None:
-        super()._record(node, name, message)
+        time = (WALL_ORIGIN_US + self._core.now()) / 1e6  # An exiting thread has the real clock.
+        self._actions.append(Event(time, 0, name, message, {"peer": node}))
         self._commands_before.append(len(self._connections.sent))
 
     def _after_exit(self, node: int) -> None:
@@ -303,12 +320,14 @@ class SimulatedCluster(ClusterMembers):
         return sum(action.name not in _NO_FAULTS for action in self._actions)
 
     def _end_test(self) -> None:
+        self._scheduler.check_children()
         if self._scheduler.failure is not None:
             raise self._scheduler.failure
         for task in self._tasks:
             error, task.unseen_error = task.unseen_error, None
             if error is not None:
                 raise error
+        self._unseen.raise_first()
         super()._end_test()
         if self._random_faults.was_started and self._needs_random_fault and not self.random_faults:
             self._needs_random_fault = False

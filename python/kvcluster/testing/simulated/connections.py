@@ -14,6 +14,7 @@ from kvcluster._core.sim import ScriptedCluster
 from kvcluster.client.directory import Address
 from kvcluster.testing.command_faults import Command, CommandFault, CommandFaults, Stage
 from kvcluster.testing.conversation import Conversation
+from kvcluster.testing.simulated.places import Callers, Place, find_callers
 from kvcluster.testing.simulated.scheduler import Scheduler, ThreadGroup
 
 DOMAIN = "kvcluster.invalid"
@@ -37,8 +38,16 @@ class Sent:
     time_us: int
     sender: ThreadGroup
     command: Command
+    socket: Socket
+    callers: Callers
     proxy_node: int = 0  # The node that the proxy was using, if the command went through it.
     reply: bytes | None = None  # Its start.
+    reply_end: int = 0  # The client has the reply once it has read this many bytes.
+    was_sent: bool = True
+
+    @property
+    def place(self) -> Place:
+        return Place(self.command.name, self.callers.innermost)
 
 
 class Connections:
@@ -156,8 +165,9 @@ class Socket:
         self._running: dict[Stage, CommandFault] = {}
         self._input = bytearray()
         self._delayed_until = 0.0
-        self._has_ended = self._is_closed = False
-        self._empty_polls = 0
+        self._has_ended = self.is_closed = False
+        self._empty_polls = self.bytes_read = 0
+        self._callers = Callers()
         self._id = hub.core.connect_to_proxy() if node == _PROXY else hub.core.connect(node)
         hub.by_id[self._id] = self
 
@@ -166,6 +176,7 @@ class Socket:
         self._scheduler.check_alive()
         self.user, self._empty_polls = self._scheduler.group, 0
         if self._is_observed:
+            self._callers = find_callers()
             self._talk.requests.feed(bytes(data))
             self._forward_requests()
         elif self._is_linked:
@@ -180,6 +191,7 @@ class Socket:
         data = bytes(self._input[:size])
         if not flags & socket.MSG_PEEK:
             del self._input[:size]
+            self.bytes_read += len(data)
         return data
 
     def recv_into(self, buffer: bytearray) -> int:
@@ -214,7 +226,7 @@ class Socket:
         self.close()
 
     def close(self) -> None:
-        self._is_closed = True
+        self.is_closed = True
         if not self._talk.has_late_request:
             self.unlink()
 
@@ -244,12 +256,12 @@ class Socket:
         return self._id in self._hub.by_id
 
     def _is_readable(self) -> bool:
-        if self._input or self._is_closed:
+        if self._input or self.is_closed:
             return True
         return self._has_ended and not any(each.calls_function for each in self._running.values())
 
     def _check_open(self) -> None:
-        if self._is_closed:
+        if self.is_closed:
             raise OSError(errno.EBADF, "Bad file descriptor")
 
     def _forward_requests(self) -> None:
@@ -267,7 +279,7 @@ class Socket:
 
     def _continue_after(self, fault: CommandFault | None, forward: Callable[[], None]) -> None:
         if fault is None:
-            if self._talk.is_lost or (self._is_closed and not self._talk.has_late_request):
+            if self._talk.is_lost or (self.is_closed and not self._talk.has_late_request):
                 self.cut()
             return
 
@@ -300,11 +312,11 @@ class Socket:
     def _on_command(self, command: Command) -> None:
         if not command.is_auxiliary:
             proxy_node = self._hub.core.proxy_node() if self.node == _PROXY else 0
-            sent = Sent(self._scheduler.now(), self.user, command, proxy_node)
+            sent = Sent(self._scheduler.now(), self.user, command, self, self._callers, proxy_node)
             self._unanswered[command] = sent
             self._hub.sent.append(sent)
             self._hub.on_command(sent)
 
     def _on_reply(self, command: Command, reply: bytes) -> None:
         if sent := self._unanswered.pop(command, None):
-            sent.reply = reply[:100]
+            sent.reply, sent.reply_end = reply[:100], self._talk.reply_bytes

@@ -11,6 +11,7 @@ import ctypes
 import heapq
 import itertools
 import math
+import mmap
 import os
 import random
 import signal
@@ -25,7 +26,6 @@ import redis
 
 from kvcluster._core.sim import ScriptedCluster, set_redirected
 from kvcluster.testing.simulated.errors import OutsideSimulationError, SimulationError
-from kvcluster.testing.waiting import attach_note
 
 # Real seconds for which a thread may run without waiting, while others wait for their turn.
 STUCK_SECONDS = 30.0
@@ -40,6 +40,10 @@ _OUTSIDE = (
     "only threads that the test starts after the simulated cluster can use it. Create the thread "
     "or its ThreadPoolExecutor inside the test. For other processes and the threads of asyncio, "
     "anyio or multiprocessing, use kv_cluster"
+)
+_FORKED = (
+    "a forked process has tried to reach the simulated cluster. Use a worker that does not fork, "
+    "such as RQ's SimpleWorker or Celery's pool `solo`, or use kv_cluster"
 )
 _thread_start, _thread_join = threading.Thread.start, threading.Thread.join
 
@@ -88,7 +92,8 @@ class Scheduler:
         self.is_picking = False
         self._core = core
         self._on_news = on_news
-        self._pid, self._seed = os.getpid(), seed
+        self._pid = os.getpid()
+        self._child_has_failed = mmap.mmap(-1, 1)  # Forked children share this byte.
         self._random = random.Random(f"threads {seed}")
         self._main = self._current = _Thread(threading.current_thread(), ThreadGroup("test", 0))
         self._main.turn.acquire()
@@ -136,11 +141,19 @@ class Scheduler:
     def check_turn(self) -> None:
         """Raises in a caller outside the simulation. The test fails even if that one catches it."""
         if self.has_turn:
-            return
+            return self.check_children()
+        if self._pid != os.getpid():
+            self._child_has_failed[0] = 1
+            raise OutsideSimulationError(_FORKED)
         if any(each.ident == threading.get_ident() for each in self._exited):
             raise Killed  # A finalizer runs after the end of its thread.
         self.failure = self.failure or OutsideSimulationError(_OUTSIDE)
         raise OutsideSimulationError(_OUTSIDE)
+
+    def check_children(self) -> None:
+        """Sets `failure` if a forked process has used the simulation."""
+        if self._child_has_failed[0]:
+            self.failure = self.failure or OutsideSimulationError(_FORKED)
 
     def check_alive(self) -> _Thread:
         """Raises unless the calling thread may continue."""
@@ -172,9 +185,6 @@ class Scheduler:
                 with contextlib.suppress(Killed):
                     self.check_alive()
                     run()
-            except Exception as error:  # pytest only warns, perhaps in a run that it does not show.
-                attach_note(error, "The thread failed with seed ", f"{self._seed}.")
-                raise
             finally:
                 self._exited.append(thread)
                 self._exit(me)

@@ -1,37 +1,50 @@
-"""Runs a test with many seeds, and reduces the faults of the first one that fails.
-
-The runs of the search are not reported. pytest then runs the test once more as usual, with the
-failing seed or the last one. Every run has new fixtures and its own timeout.
-"""
+"""Runs a test with many seeds, and reduces the faults of the first one that fails."""
 
 from __future__ import annotations
 
+import asyncio
+import inspect
 import os
-import shlex
+import traceback
 import warnings
-from dataclasses import dataclass, field
-
-import pytest
-from _pytest.runner import runtestprotocol
+from abc import ABC, abstractmethod
+from collections.abc import Callable
+from dataclasses import dataclass
+from typing import Any
 
 from kvcluster.testing.command_faults import FaultNotFired
 from kvcluster.testing.simulated.cluster import SimulatedCluster
+from kvcluster.testing.simulated.coverage import Coverage
 from kvcluster.text.wording import format_count
 
 
 @dataclass(slots=True)
 class Run:
-    """One run of a test. `only` names its random faults, which are otherwise drawn."""
+    """One run of a test.
+
+    Attributes:
+        only: Names its random faults. Otherwise the search or the seed chooses them.
+        is_reported: False for the runs of a search, which precede the reported one.
+        failure: The exception, or pytest's report.
+        failed_at: Tells this failure from a different one.
+    """
 
     seed: int
     only: list[str] | None = None
     is_reported: bool = True
+    is_skipped: bool = False
     cluster: SimulatedCluster | None = None
-    failure: pytest.TestReport | None = None
+    failure: Any = None
+    failed_at: object = None
 
     @property
     def faults(self) -> dict[str, str]:
         return {} if self.cluster is None else self.cluster.random_faults
+
+    @property
+    def has_random_faults(self) -> bool:
+        """Whether the test has asked for them."""
+        return self.cluster is not None and self.cluster._random_faults.was_started
 
     @property
     def commands(self) -> list[str]:
@@ -39,70 +52,58 @@ class Run:
         return [f"{each.sender.name}: {each.command}" for each in sent]
 
 
-@dataclass(slots=True)
-class Search:
+class Search(ABC):
     """The runs of one test.
 
     Attributes:
         run: The run in progress.
         failed: The failing run with the fewest faults, if the search has found one.
-        fault_counts: The number of faults of each seed that has passed.
     """
 
-    item: pytest.Item
-    run: Run
-    failed: Run | None = None
-    fault_counts: list[int] = field(default_factory=list)
-    _drawn: int = 0
+    def __init__(self, run: Run) -> None:
+        self.run = run
+        self.failed: Run | None = None
+        self.coverage = Coverage()
+        self._drawn = 0
 
-    def try_seeds(self, count: int) -> None:
-        """Leaves the run that pytest should report in `run`."""
-        for seed in range(1, count + 1):
-            if self._try(seed).failure is not None:
-                self._reduce()
-                return
-            if self.run.cluster is None:  # The test was skipped.
+    def new_cluster(self, **arguments: Any) -> SimulatedCluster:
+        """Returns the cluster for the run in progress."""
+        run = self.run
+        arguments |= {"seed": run.seed, "only_faults": run.only}
+        cluster = run.cluster = SimulatedCluster(**arguments)
+        cluster._needs_random_fault = run.is_reported and not self.coverage.seeds
+        if not run.is_reported and run.only is None:
+            cluster._random_faults.coverage = self.coverage
+        return cluster
+
+    def try_seeds(self, seeds: range) -> None:
+        """Leaves the run to report in `run`, which is the failing one or the last one."""
+        last = survey = self._try(seeds[0], [])  # It finds the places, without random faults.
+        if survey.cluster is not None:
+            self.coverage._add_survey(survey.cluster._random_faults.uses)
+        for seed in seeds:
+            is_repeated = survey.has_random_faults and survey.failure is None
+            run = self._try(seed) if seed != survey.seed or is_repeated else survey
+            if run.failure is not None:
+                last = self.failed = self._reduce(run)
                 break
-            self.fault_counts.append(self.run.cluster._fault_count())
-        self.run = Run(self.run.seed)
+            if run.cluster is None:  # The test was skipped.
+                break
+            if not run.is_skipped:
+                last, faults = run, run.cluster._random_faults
+                self.coverage.seeds += 1
+                self.coverage.faults += run.cluster._fault_count()
+                hits = [(each.sent.place, each.kind) for each in faults.injected.values()]
+                self.coverage._add_places(faults.uses, hits)
+        self.run = Run(last.seed, list(last.faults))
 
-    def run_unreported(self) -> bool:
-        """Implements `pytest_runtest_protocol` for a run of the search."""
-        # With its parent as the next item, only the test's own fixtures end.
-        runtestprotocol(self.item, log=False, nextitem=self.item.parent)  # type: ignore[arg-type]
-        self.item._report_sections.clear()
-        if vars(self.item).pop("_instance", None) is not None:  # A method gets a new `self`.
-            vars(self.item)["_obj"] = None
-        return True
+    def check_coverage(self) -> None:
+        """Warns if the test has asked for random faults, and no seed had a fault."""
+        if self.run.has_random_faults and not self.coverage.faults:
+            warnings.warn(FaultNotFired(repr(self.coverage)), stacklevel=3)
 
-    def conclude(self) -> str | None:
-        """Summarizes a search in which all seeds have passed. Warns if no random fault fired."""
-        if not self.run.is_reported or self.run.cluster is None or self.failed is not None:
-            return None
-        if not self.fault_counts:
-            return None
-        seeds, faults = format_count(len(self.fault_counts), "seed"), sum(self.fault_counts)
-        if faults:
-            idle = self.fault_counts.count(0)
-            return f"{seeds} passed with {format_count(faults, 'fault')}; {idle} had no fault"
-        summary = f"{seeds} passed, but no fault was injected"
-        if self.run.cluster._random_faults.was_started:
-            warnings.warn(FaultNotFired(summary), stacklevel=1)
-        return summary
-
-    def on_report(self, report: pytest.TestReport, *, has_failed: bool) -> list[str]:
-        """Records the result of a phase. Returns the lines that explain a failure."""
-        if has_failed and self.run.failure is None:
-            self.run.failure = report
-        elif not self.run.is_reported or self.run.failure is not None:
-            return []
-        elif (earlier := self.failed and self.failed.failure) and earlier.when == report.when:
-            report.outcome, report.longrepr = "failed", earlier.longrepr  # The test is flaky.
-        else:
-            return []
-        return self._explain() if self.run.is_reported else []
-
-    def _explain(self) -> list[str]:
+    def explain(self) -> list[str]:
+        """Describes the failure of the reported run, or else that of the search."""
         run = self.failed if self.failed is not None and self.run.failure is None else self.run
         lines = [f"Seed {run.seed} failed."]
         if self.failed is not None and run.faults:
@@ -110,13 +111,11 @@ class Search:
         if run.cluster is not None and not run.cluster._fault_count():
             lines[0] += " No fault was injected."
         lines += [f"  {name}: {fault}" for name, fault in run.faults.items()]
-        if run.cluster is not None and run.failure is not None and run.failure.when == "teardown":
-            lines.append("".join(run.cluster._report()))  # The closed cluster has added no note.
         lines.append(f"Replay it: {self._replay_command(run)}")
         if os.environ.get("PYTHONHASHSEED", "random") == "random":
             lines.append(
                 "PYTHONHASHSEED was not set, so the replay may differ if the application iterates "
-                "over a set. Run pytest with PYTHONHASHSEED=0 to rule that out."
+                "over a set. Set PYTHONHASHSEED=0 to rule that out."
             )
         if self.failed is not None and (difference := _difference(self.failed, self.run)):
             lines.append(
@@ -126,39 +125,76 @@ class Search:
             )
         return lines
 
+    @abstractmethod
+    def execute(self) -> None:
+        """Runs the test, and records the outcome in `run`."""
+
+    @abstractmethod
+    def _replay_command(self, run: Run) -> str: ...
+
     def _try(self, seed: int, only: list[str] | None = None) -> Run:
         self.run = Run(seed, only, is_reported=False)
-        self.item.config.hook.pytest_runtest_protocol(item=self.item, nextitem=self.item.parent)
+        self.execute()
         return self.run
 
-    def _reduce(self) -> None:
-        self.failed, self._drawn = self.run, len(self.run.faults)
-        for name in self.failed.faults:
-            if name in self.failed.faults:
-                rest = [each for each in self.failed.faults if each != name]
-                if _fails_alike(self._try(self.failed.seed, rest), self.failed):
-                    self.failed = self.run
-        self.run = Run(self.failed.seed, self.failed.only)
+    def _reduce(self, failed: Run) -> Run:
+        self._drawn = len(failed.faults)
+        for name in failed.faults:
+            if name in failed.faults:
+                run = self._try(failed.seed, [each for each in failed.faults if each != name])
+                if run.failure is not None and run.failed_at == failed.failed_at:
+                    failed = run
+        return failed
+
+
+class _FunctionSearch(Search):
+    def __init__(self, test: Callable[[SimulatedCluster], object], options: dict[str, Any]) -> None:
+        super().__init__(Run(0))
+        self._test, self._options = test, options
+
+    def execute(self) -> None:
+        cluster = self.new_cluster(**self._options)
+        try:
+            with cluster:
+                if inspect.iscoroutine(result := self._test(cluster)):
+                    cluster.spawn(asyncio.run, result).result()
+        except KeyboardInterrupt:
+            raise
+        except BaseException as error:  # This includes SimulationError.
+            self.run.failure = error
+            self.run.failed_at = traceback.extract_tb(error.__traceback__)[-1][:2]
 
     def _replay_command(self, run: Run) -> str:
-        hash_seed = os.environ.get("PYTHONHASHSEED", "random")
-        words = [] if hash_seed == "random" else [f"PYTHONHASHSEED={hash_seed}"]
-        file = os.path.relpath(self.item.path, self.item.config.invocation_params.dir)
-        words += ["pytest", f"{file}::{self.item.nodeid.partition('::')[2]}"]
-        words.append(f"--kv-seed={run.seed}")
-        if run.only is not None:
-            words.append(f"--kv-faults={','.join(run.only) or 'none'}")
-        return shlex.join(words)
+        options = {**self._options, "seed": run.seed, "only_faults": list(run.faults)}
+        arguments = ", ".join(f"{name}={value!r}" for name, value in options.items())
+        return f"SimulatedCluster({arguments})"
 
 
-def _fails_alike(run: Run, failed: Run) -> bool:
-    """Compares the places at which the runs have failed."""
+def search_seeds(
+    test: Callable[[SimulatedCluster], object],
+    seeds: int = 200,
+    *,
+    first_seed: int = 1,
+    **options: Any,
+) -> Coverage:
+    """Calls `test(cluster)` with a new cluster for each seed, like the marker `kv_seeds`.
 
-    def place(report: pytest.TestReport | None) -> object:
-        crash = getattr(report and report.longrepr, "reprcrash", None)
-        return crash and (crash.path, crash.lineno)
+    It raises the first failure. The notes of that exception have the timeline, the faults that it
+    needs and the cluster that replays it.
 
-    return run.failure is not None and place(run.failure) == place(failed.failure)
+    Args:
+        options: Further arguments for `SimulatedCluster`.
+    """
+    if seeds < 1:
+        raise ValueError(f"a search needs at least one seed, not {seeds}")
+    search = _FunctionSearch(test, options)
+    search.try_seeds(range(first_seed, first_seed + seeds))
+    search.execute()
+    if error := search.run.failure or (search.failed and search.failed.failure):
+        error.add_note("\n".join(search.explain()))
+        raise error
+    search.check_coverage()
+    return search.coverage
 
 
 def _difference(first: Run, second: Run) -> str | None:
