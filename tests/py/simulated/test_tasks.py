@@ -1,10 +1,12 @@
 """Tests the tasks of a simulation, and the recipes in them."""
 
+import queue
 import signal
 import socket
 import sys
 import threading
 import time
+from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 
 import pytest
@@ -72,6 +74,48 @@ def test_pause_and_kill_include_the_threads_of_the_task(kv_sim):
     task.kill()
     with pytest.raises(TaskKilled):
         task.result()
+
+
+@pytest.mark.parametrize("kind", ["Lock", "RLock", "Condition", "Semaphore", "BoundedSemaphore"])
+def test_killed_task_frees_its_lock_and_is_unwound_only_at_the_end(kind):
+    def work():
+        with lock:
+            try:
+                time.sleep(5)
+            finally:
+                cleanups.append(cluster.now)
+
+    lock, cleanups = getattr(threading, kind)(), []
+    with SimulatedCluster(1) as cluster:
+        task = cluster.spawn(work)
+        for _ in range(2):
+            cluster.sleep(1)
+            task.restart()
+        task.result(timeout=6)
+        assert len(cleanups) == 1
+    assert len(cleanups) == 3
+    assert lock.acquire(False)
+    assert not ThreadPoolExecutor(1).submit(lock.acquire, False).result()
+
+
+def test_successor_can_use_the_queue_and_pool_of_a_killed_task(kv_sim):
+    pool, items = ThreadPoolExecutor(1), queue.Queue()
+    task = kv_sim.spawn(lambda: pool.submit(items.get).result())
+    kv_sim.sleep(1)
+    task.restart()
+    kv_sim.sleep(1)
+    items.put("item")
+    assert task.result(timeout=1) == "item"
+    pool.shutdown()
+
+
+def test_thread_of_a_killed_task_counts_as_ended(kv_sim):
+    thread = threading.Thread(target=time.sleep, args=[100])
+    task = kv_sim.spawn(thread.start)
+    kv_sim.sleep(1)
+    task.kill()
+    thread.join()
+    assert not thread.is_alive()
 
 
 def test_task_that_swallows_its_kill_still_ends():
@@ -200,10 +244,10 @@ def test_restart_does_not_hide_an_error():
 
 def test_function_whose_body_would_not_run_is_refused(kv_sim):
     async def coroutine():
-        pass
+        yield
 
     for function in (coroutine, lambda: (yield)):
-        with pytest.raises(TypeError, match="plain function"):
+        with pytest.raises(TypeError, match="without `yield`"):
             kv_sim.spawn(function)
 
 

@@ -1,13 +1,13 @@
 """Tests what a simulation replaces, and what it leaves alone."""
 
-import asyncio
+import abc
 import datetime
 import gc
 import http.server
+import importlib
 import os
 import queue
 import random
-import socket
 import subprocess
 import sys
 import threading
@@ -19,12 +19,11 @@ from functools import partial
 from multiprocessing.pool import ThreadPool
 from time import monotonic as imported_monotonic
 
+import anyio.to_thread
 import pytest
 import redis
-import redis.asyncio
 from freezegun import freeze_time
 
-import kvcluster.asyncio
 from kvcluster import LocalCluster, SimulatedCluster
 from kvcluster.testing import SimulationError
 
@@ -103,13 +102,57 @@ def test_thread_pool_is_simulated(kv_sim):
 
 
 def test_older_thread_keeps_real_time_and_cannot_connect():
-    with ThreadPoolExecutor(1) as older:
-        older.submit(int).result()
-        with pytest.raises(SimulationError, match="only threads"), SimulatedCluster(1) as cluster:
-            clock, ping = older.submit(time.time), older.submit(redis.from_url(cluster.url).ping)
-            older.shutdown()
-    assert clock.result() > START + 10**6
-    assert isinstance(ping.exception(), SimulationError)
+    def use():
+        is_open.wait()
+        seen.append(time.time())
+        with pytest.raises(SimulationError):
+            redis.from_url(cluster.url).ping()
+
+    seen, is_open, older = [], threading.Event(), threading.Thread(target=use)
+    older.start()
+    with pytest.raises(SimulationError, match="only threads"), SimulatedCluster(1) as cluster:
+        is_open.set()
+        older.join()
+    assert seen[0] > START + 10**6
+
+
+def test_shared_pools_serve_simulated_and_real_tests_in_turn():
+    def read_clocks():
+        return pool.submit(time.time).result(), anyio.run(anyio.to_thread.run_sync, time.time)
+
+    with ThreadPoolExecutor(1) as pool:
+        for _ in range(2):
+            with SimulatedCluster(1):
+                assert max(read_clocks()) < START + 10
+            assert min(read_clocks()) > START + 10**6
+
+
+def test_wait_never_measures_shorter_than_asked(kv_sim):
+    for wait in (time.sleep, threading.Event().wait):
+        for seconds in (0.001, 0.1, 0.3, 0.7) * 10:
+            wall, monotonic = time.time(), time.monotonic()
+            wait(seconds)
+            assert min(time.time() - wall, time.monotonic() - monotonic) >= seconds
+
+
+MODULE = """
+import os, random, threading, time
+values = os.urandom(8), random.random(), random.Random()
+time.sleep(0.001)
+threading.Thread(target=int).start()
+"""
+
+
+def test_import_does_not_change_the_run(tmp_path, monkeypatch):
+    def run():
+        with SimulatedCluster(1) as cluster:
+            importlib.import_module("imported_in_a_simulation")
+            task = cluster.spawn(time.time)
+            return os.urandom(8), random.random(), task.name, task.result()
+
+    (tmp_path / "imported_in_a_simulation.py").write_text(MODULE)
+    monkeypatch.syspath_prepend(tmp_path)
+    assert run() == run()
 
 
 def test_pool_of_real_threads_passes_the_error_on():
@@ -148,7 +191,6 @@ def test_forked_child_that_uses_the_cluster_can_exit_and_fails_its_parent():
 
 def test_other_io_is_left_alone(kv_sim):
     subprocess.run([sys.executable, "-c", "import time; time.sleep(0.2)"], check=True, timeout=60)
-    assert asyncio.run(asyncio.wait_for(asyncio.to_thread(time.time), 60)) > START + 10**6
     with http.server.HTTPServer(("127.0.0.1", 0), http.server.BaseHTTPRequestHandler) as server:
         thread = threading.Thread(target=server.serve_forever, args=[0.01])
         thread.start()
@@ -170,23 +212,6 @@ def test_real_cluster_is_not_controlled_in_virtual_time(shared_cluster, kv_sim):
             use()
 
 
-def test_other_clients_are_pointed_to_kv_cluster(kv_sim):
-    async def ping(client):
-        async with client:
-            await client.ping()
-
-    host, port = kv_sim.address(1).split(":")
-    assert host.endswith(".invalid")
-    for connect in (
-        lambda: asyncio.run(ping(redis.asyncio.from_url(kv_sim.url))),
-        lambda: asyncio.run(ping(kvcluster.asyncio.Client(kv_sim.nodes))),
-        lambda: socket.create_connection((host, port)),
-        kv_sim.async_client,
-    ):
-        with pytest.raises(RuntimeError, match="kv_cluster"):
-            connect()
-
-
 def test_cluster_works_while_freezegun_stops_the_clock():
     with freeze_time("2020-01-01"), SimulatedCluster() as cluster:
         cluster.kill(cluster.wait_for_leader())
@@ -197,9 +222,14 @@ def test_cluster_works_while_freezegun_stops_the_clock():
 @pytest.mark.parametrize("error", [None, KeyError, KeyboardInterrupt])
 def test_everything_is_restored(error):
     def patched():
-        functions = threading.Thread.start, redis.Connection._connect, socket.getaddrinfo
-        return functions, gc.isenabled(), random.getstate(), threading.active_count()
+        names = "asyncio concurrent importlib kombu anyio redis signal socket ssl threading uuid"
+        modules = [each for name, each in loaded.items() if name.split(".")[0] in names.split()]
+        members = [each for module in modules for each in vars(module).values()]
+        owners = [*modules, sys, *(each for each in members if type(each) in (type, abc.ABCMeta))]
+        functions = [[each for each in vars(owner).values() if callable(each)] for owner in owners]
+        return functions, gc.isenabled(), random.getstate(), set(threading.enumerate()) - threads
 
+    loaded, threads = dict(sys.modules), set(threading.enumerate())
     before = patched()
     try:
         with SimulatedCluster() as cluster:

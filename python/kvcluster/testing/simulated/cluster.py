@@ -9,10 +9,10 @@ import random
 import re
 import sys
 import warnings
-from collections.abc import Callable, Collection, Iterable, Mapping
+from collections.abc import Callable, Collection, Coroutine, Iterable, Mapping
 from functools import partial
 from pathlib import Path
-from typing import Any, ClassVar, NoReturn, TypeVar
+from typing import Any, ClassVar, TypeVar
 
 import redis
 
@@ -24,12 +24,7 @@ from kvcluster.testing.cluster_view import Progress
 from kvcluster.testing.command_faults import FaultNotFired
 from kvcluster.testing.disk_faults import Operation, When
 from kvcluster.testing.simulated.connections import DOMAIN, PORT, Connections, Sent, node_address
-from kvcluster.testing.simulated.interception import (
-    NOT_SIMULATED,
-    WALL_ORIGIN_US,
-    DirectConnection,
-    intercepting,
-)
+from kvcluster.testing.simulated.interception import WALL_ORIGIN_US, intercepting
 from kvcluster.testing.simulated.parts import (
     MAX_NODES,
     SimulatedDisk,
@@ -40,6 +35,7 @@ from kvcluster.testing.simulated.proxy import SimulatedProxy
 from kvcluster.testing.simulated.random_faults import KINDS, RandomFaults
 from kvcluster.testing.simulated.report import summary_lines, timeline_lines
 from kvcluster.testing.simulated.scheduler import Scheduler
+from kvcluster.testing.simulated.sockets import DirectConnection
 from kvcluster.testing.simulated.task import Task
 from kvcluster.testing.simulated.unseen_errors import UnseenErrors
 from kvcluster.testing.waiting import attach_note
@@ -58,7 +54,7 @@ _NO_FAULTS = {
 
 
 class SimulatedCluster(ClusterMembers):
-    """Runs the C++ nodes and synchronous redis-py code in virtual time. A seed repeats a run.
+    """Runs the C++ nodes and the Python code of an application in virtual time. A seed repeats it.
 
     >>> with SimulatedCluster(seed=7) as cluster:
     ...     client = cluster.client()
@@ -69,8 +65,8 @@ class SimulatedCluster(ClusterMembers):
     2
 
     It has the faults, waits and hashes of `LocalCluster`. While it is open, `time`, `datetime.now`,
-    `random`, `os.urandom`, locks and threads are simulated for the thread that started it, and for
-    the threads that this one starts. Only one cluster can be open at a time.
+    `random`, `os.urandom`, locks, threads and event loops are simulated for the thread that started
+    it, and for the threads that this one starts. Only one cluster can be open at a time.
 
     Args:
         nodes: Number of nodes, at most 7. Their IDs start at 1.
@@ -191,19 +187,24 @@ class SimulatedCluster(ClusterMembers):
         self._scheduler.wait(None, seconds)
 
     def spawn(
-        self, function: Callable[..., T], *args: object, restartable: bool = False
+        self,
+        function: Callable[..., Coroutine[Any, Any, T]] | Callable[..., T],
+        *args: object,
+        restartable: bool = False,
     ) -> Task[T]:
         """Calls `function(*args)` concurrently. A task stands for a process of the application.
+
+        A coroutine function gets an event loop of its own.
 
         Args:
             restartable: Lets a random fault kill the task, and call the function again later.
         """
-        if inspect.iscoroutinefunction(function) or inspect.isgeneratorfunction(function):
-            raise TypeError("a task must be a plain function, without `async` or `yield`")
+        if inspect.isasyncgenfunction(function) or inspect.isgeneratorfunction(function):
+            raise TypeError("a task must be a function or coroutine function, without `yield`")
         self._check_open()
         self._scheduler.check_alive()
         group = self._scheduler.new_group(getattr(function, "__name__", "task").strip("<>"))
-        task = Task(
+        task: Task[T] = Task(
             self._scheduler,
             partial(function, *args),
             group,
@@ -270,10 +271,6 @@ class SimulatedCluster(ClusterMembers):
         client = super().node_client(node, **options)
         client.connection_pool.connection_class = DirectConnection
         return client
-
-    def async_client(self, **options: Any) -> NoReturn:
-        """Raises `RuntimeError`, because asyncio is not simulated."""
-        raise RuntimeError(NOT_SIMULATED)
 
     def timeline_text(self, *, full: bool = True) -> str:
         """Formats the faults, the nodes' events and the application's commands, by time."""
@@ -402,7 +399,10 @@ class SimulatedCluster(ClusterMembers):
         ]
 
     def _report(self) -> tuple[str, str]:
-        return f"The timeline of seed {self.seed}:\n", self.timeline_text(full=False)
+        real = (
+            ", which waited for real I/O and may not replay" * self._scheduler.has_awaited_real_io
+        )
+        return f"The timeline of seed {self.seed}{real}:\n", self.timeline_text(full=False)
 
 
 # A forked child has none of the threads, so it must not close the cluster.

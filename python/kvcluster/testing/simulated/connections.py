@@ -1,14 +1,15 @@
-"""The sockets that redis-py gets for the addresses of a simulated cluster."""
+"""The connections between the clients and a simulated cluster."""
 
 from __future__ import annotations
 
 import errno
+import itertools
+import os
+import select
 import socket
 import threading
-import weakref
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Iterable
 from dataclasses import dataclass
-from typing import Any
 
 from kvcluster._core.sim import ScriptedCluster
 from kvcluster.client.directory import Address
@@ -25,10 +26,16 @@ _ROUND_TRIP_SECONDS = 0.0003
 _CONNECT_SECONDS = 127.0  # Linux gives up on a silent host after this time.
 _POLL_SECONDS = 0.005
 _FAULTS = ThreadGroup("fault", -1)
+# No real file has such a descriptor, and no later simulation reuses it.
+_file_numbers = itertools.count(2**30)
 
 
 def node_address(node: int) -> Address:
     return f"node{node}.{DOMAIN}", PORT
+
+
+def _os_error(number: int) -> OSError:
+    return OSError(number, os.strerror(number))
 
 
 @dataclass(slots=True)
@@ -57,6 +64,7 @@ class Connections:
         sent: The commands of the application.
         on_command: Receives each of them, and may arm a fault for it.
         powered_off: The nodes whose machine does not answer.
+        by_file: The sockets that their clients have not closed, by file descriptor.
     """
 
     def __init__(
@@ -72,34 +80,26 @@ class Connections:
         self.on_command: Callable[[Sent], None] = lambda sent: None
         self.powered_off: set[int] = set()
         self.by_id: dict[int, Socket] = {}
+        self.by_file: dict[int, Socket] = {}
+        self.is_closed = False
         self._choose_node = choose_node
         self._nodes = {node_address(node): node for node in range(1, 8)}
         self._is_url_silent = False
         self._silenced: list[Socket] = []
-        self._owners: list[weakref.ref[Any]] = []
 
-    def connect(self, connection: Any, *, is_observed: bool) -> Socket:
-        """Connects a redis-py connection. Only observed commands are recorded and get faults."""
-        address = connection.host, int(connection.port)
-        is_url = address == (DOMAIN, PORT)
-        timeout = connection.socket_connect_timeout or _CONNECT_SECONDS
-        deadline = self.scheduler.after(timeout)
-        self.scheduler.wait(None, _ROUND_TRIP_SECONDS)
+    def route(self, address: Address) -> int | None:
+        """Returns the node that accepts a connection, 0 for a refusal, or None for no answer."""
         if address == PROXY_ADDRESS and self.core.proxy_node():
-            self._owners.append(weakref.ref(connection))
-            return Socket(self, _PROXY, False, is_observed, connection.socket_timeout)
-        while True:
-            target = address if not is_url else None if self._is_url_silent else self._choose_node()
-            node = None if target is None else self._nodes.get(target, 0)
-            if node is not None and node not in self.powered_off:
-                break
-            if self.scheduler.now() >= deadline:
-                raise TimeoutError("timed out")
-            self.scheduler.wait(None, _POLL_SECONDS)
-        if not node or not self.core.is_running(node):
-            raise ConnectionRefusedError(errno.ECONNREFUSED, "Connection refused")
-        self._owners.append(weakref.ref(connection))
-        return Socket(self, node, is_url, is_observed, connection.socket_timeout)
+            return _PROXY
+        target: Address | None = address
+        if address == (DOMAIN, PORT):
+            try:
+                target = None if self._is_url_silent else self._choose_node()
+            except ConnectionRefusedError:
+                return 0
+        if target is None or (node := self._nodes.get(target, 0)) in self.powered_off:
+            return None
+        return node if node and self.core.is_running(node) else 0
 
     def silence(self, *, new: bool) -> None:
         self._is_url_silent |= new
@@ -129,11 +129,7 @@ class Connections:
         self._end_silence(lambda each: each.node == node and not each.is_url)
 
     def close(self) -> None:
-        """Disconnects all clients, so that one that outlives the cluster starts afresh."""
-        for owner in self._owners:
-            connection = owner()
-            if connection is not None and isinstance(connection._sock, Socket):
-                connection.disconnect()
+        self.is_closed = True
 
     def _silence(self, is_affected: Callable[[Socket], bool]) -> None:
         for each in list(filter(is_affected, self.by_id.values())):
@@ -147,35 +143,70 @@ class Connections:
 
 
 class Socket:
-    """The part of `socket.socket` that redis-py uses, and the relay between it and a node.
+    """The methods of a client's `socket.socket`, and the relay between it and a node.
 
     Attributes:
+        node: 0 until it is connected.
         user: The task that has used it last.
+        is_observed: Whether its commands are recorded and get faults.
     """
 
-    def __init__(
-        self, hub: Connections, node: int, is_url: bool, is_observed: bool, timeout: float | None
-    ) -> None:
-        self.node, self.is_url, self.user = node, is_url, hub.scheduler.group
+    def __init__(self, hub: Connections, timeout: float | None) -> None:
+        self.node, self.is_url, self.user, self.is_observed = 0, False, hub.scheduler.group, True
         self._hub, self._scheduler, self._timeout = hub, hub.scheduler, timeout
-        faults = CommandFaults(lambda fault: None) if node == _PROXY else hub.faults
-        self._talk = Conversation(faults, self._on_command, self._on_reply)
-        self._is_observed = is_observed
+        self._talk = Conversation(hub.faults, self._on_command, self._on_reply)
         self._unanswered: dict[Command, Sent] = {}
         self._running: dict[Stage, CommandFault] = {}
         self._input = bytearray()
         self._delayed_until = 0.0
         self._has_ended = self.is_closed = False
-        self._empty_polls = self.bytes_read = 0
+        self._empty_polls = self._connect_error = self.bytes_read = 0
         self._callers = Callers()
-        self._id = hub.core.connect_to_proxy() if node == _PROXY else hub.core.connect(node)
-        hub.by_id[self._id] = self
+        self._id, self._file = -1, next(_file_numbers)
+        hub.by_file[self._file] = self
 
-    def sendall(self, data: bytes) -> None:
+    @property
+    def events(self) -> int:
+        """What `poll` reports."""
+        is_writable = self.node or self._connect_error
+        return select.POLLIN * self._is_readable() | select.POLLOUT * bool(is_writable)
+
+    def connect(self, address: Address) -> None:
+        deadline = self._scheduler.after(_CONNECT_SECONDS)
+        self.is_url = address == (DOMAIN, PORT)
+
+        def attempt() -> None:
+            if self.is_closed:
+                return
+            if node := self._hub.route(address):
+                self._link(node)
+            elif node is None and self._scheduler.now() < deadline:
+                self._scheduler.call_later(_POLL_SECONDS, attempt)
+            else:
+                self._connect_error = errno.ETIMEDOUT if node is None else errno.ECONNREFUSED
+
+        self._scheduler.call_later(_ROUND_TRIP_SECONDS, attempt)
+        if self._timeout == 0:
+            raise _os_error(errno.EINPROGRESS)
+        if not self._scheduler.wait(lambda: self.events, self._timeout):
+            raise TimeoutError("timed out")
+        if self._connect_error:
+            raise _os_error(self._connect_error)
+
+    def send(self, data: bytes, flags: int = 0) -> int:
+        self.sendall(data := bytes(data))
+        return len(data)
+
+    def sendmsg(self, buffers: Iterable[bytes]) -> int:
+        return self.send(b"".join(buffers))
+
+    def sendall(self, data: bytes, flags: int = 0) -> None:
         self._check_open()
+        if self._hub.is_closed:
+            raise _os_error(errno.EPIPE)
         self._scheduler.check_alive()
         self.user, self._empty_polls = self._scheduler.group, 0
-        if self._is_observed:
+        if self.is_observed:
             self._callers = find_callers()
             self._talk.requests.feed(bytes(data))
             self._forward_requests()
@@ -183,10 +214,10 @@ class Socket:
             self._hub.core.write(self._id, bytes(data))
 
     def recv(self, size: int, flags: int = 0) -> bytes:
-        if not self.wait_readable(self._timeout):
-            if self._timeout == 0:
-                raise BlockingIOError(errno.EAGAIN, "Resource temporarily unavailable")
-            raise TimeoutError("timed out")
+        if not self._is_readable():
+            timeout = self.count_empty_poll() if self._timeout == 0 else self._timeout
+            if timeout == 0 or not self._scheduler.wait(self._is_readable, timeout):
+                raise _os_error(errno.EAGAIN) if self._timeout == 0 else TimeoutError("timed out")
         self._check_open()
         data = bytes(self._input[:size])
         if not flags & socket.MSG_PEEK:
@@ -194,21 +225,27 @@ class Socket:
             self.bytes_read += len(data)
         return data
 
-    def recv_into(self, buffer: bytearray) -> int:
-        data = self.recv(len(buffer))
+    def recv_into(self, buffer: bytearray, nbytes: int = 0, flags: int = 0) -> int:
+        data = self.recv(nbytes or len(buffer), flags)
         buffer[: len(data)] = data
         return len(data)
 
-    def wait_readable(self, timeout: float | None) -> bool:
-        if self._is_readable():
-            return True
-        if timeout == 0:
-            # A pool polls once before each command. A loop that polls must let time pass.
-            self._empty_polls += 1
-            if self._empty_polls <= 2:
-                return False
-            timeout = _POLL_SECONDS
-        return self._scheduler.wait(self._is_readable, timeout)
+    def count_empty_poll(self) -> float:
+        """Returns how long a non-blocking poll waits. A loop of such polls must let time pass."""
+        self._empty_polls += 1
+        return 0 if self._empty_polls <= 2 else _POLL_SECONDS  # A pool polls before each command.
+
+    def fileno(self) -> int:
+        return -1 if self.is_closed else self._file
+
+    def setsockopt(self, *option: object) -> None:
+        pass
+
+    def getsockopt(self, level: int, option: int) -> int:
+        return self._connect_error if (level, option) == (socket.SOL_SOCKET, socket.SO_ERROR) else 0
+
+    def setblocking(self, flag: bool) -> None:
+        self._timeout = None if flag else 0
 
     def settimeout(self, timeout: float | None) -> None:
         self._timeout = timeout
@@ -223,16 +260,18 @@ class Socket:
         return "127.0.0.1" if self.node == _PROXY else f"192.0.2.{self.node}", PORT
 
     def shutdown(self, how: int) -> None:
-        self.close()
+        if how != socket.SHUT_WR:
+            self.close()
 
     def close(self) -> None:
         self.is_closed = True
+        self._hub.by_file.pop(self._file, None)
         if not self._talk.has_late_request:
             self.unlink()
 
     def on_news(self) -> None:
         data, has_ended = self._hub.core.read(self._id)
-        if self._is_observed:
+        if self.is_observed:
             self._talk.replies.feed(data)
             self._forward_replies()
         else:
@@ -255,14 +294,22 @@ class Socket:
     def _is_linked(self) -> bool:
         return self._id in self._hub.by_id
 
+    def _link(self, node: int) -> None:
+        core, self.node = self._hub.core, node
+        if node == _PROXY:
+            faults = CommandFaults(lambda fault: None)
+            self._talk = Conversation(faults, self._on_command, self._on_reply)
+        self._id = core.connect_to_proxy() if node == _PROXY else core.connect(node)
+        self._hub.by_id[self._id] = self
+
     def _is_readable(self) -> bool:
-        if self._input or self.is_closed:
+        if self._input or self.is_closed or self._hub.is_closed:
             return True
         return self._has_ended and not any(each.calls_function for each in self._running.values())
 
     def _check_open(self) -> None:
         if self.is_closed:
-            raise OSError(errno.EBADF, "Bad file descriptor")
+            raise _os_error(errno.EBADF)
 
     def _forward_requests(self) -> None:
         if self._is_linked and Stage.REQUEST not in self._running:

@@ -6,10 +6,13 @@ long as none is ready. Greenlets would be cheaper, but redis-py keeps state for 
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 import ctypes
+import gc
 import heapq
 import itertools
+import logging
 import math
 import mmap
 import os
@@ -19,13 +22,17 @@ import sys
 import sysconfig
 import threading
 import traceback
-from collections.abc import Callable
+import warnings
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
+from time import sleep
+from types import FrameType
 
 import redis
 
 from kvcluster._core.sim import ScriptedCluster, set_redirected
 from kvcluster.testing.simulated.errors import OutsideSimulationError, SimulationError
+from kvcluster.testing.simulated.patches import outside
 
 # Real seconds for which a thread may run without waiting, while others wait for their turn.
 STUCK_SECONDS = 30.0
@@ -33,13 +40,14 @@ STUCK_SIGNAL = signal.SIGURG  # It interrupts the main thread, and is ignored by
 # A thread in one of these waits for a person.
 _INTERACTIVE = {"bdb", "pydevd", "debugpy", "ipykernel", "IPython", "code", "_pyrepl"}
 # A killed thread that has caught this many `Killed` would never end.
-_MAX_KILLS = 100
+_MAX_KILLS = 1000
+# Real I/O is checked at this interval, in both real and virtual time.
+_REAL_STEP_US = 1000
 # Real seconds for which Ctrl-C waits for the running thread.
 _INTERRUPT_SECONDS = 1.0
 _OUTSIDE = (
     "only threads that the test starts after the simulated cluster can use it. Create the thread "
-    "or its ThreadPoolExecutor inside the test. For other processes and the threads of asyncio, "
-    "anyio or multiprocessing, use kv_cluster"
+    "inside the test. For other processes and the threads of multiprocessing, use kv_cluster"
 )
 _FORKED = (
     "a forked process has tried to reach the simulated cluster. Use a worker that does not fork, "
@@ -49,7 +57,7 @@ _thread_start, _thread_join = threading.Thread.start, threading.Thread.join
 
 
 class Killed(BaseException):
-    """Unwinds a thread whose task was killed."""
+    """Unwinds a remaining or killed thread when the simulation closes."""
 
 
 @dataclass(eq=False, slots=True)
@@ -66,9 +74,12 @@ class ThreadGroup:
 class _Thread:
     thread: threading.Thread
     group: ThreadGroup
+    process: object = field(default_factory=object)
     deadline: float = 0
     is_ready: Callable[[], object] | None = None
     kills: int = 0  # Positive once the thread is killed.
+    is_dead: bool = False  # It is killed, has freed its locks, and waits for the end.
+    awaits_real_io: bool = False
     turn: threading.Lock = field(default_factory=threading.Lock)
 
 
@@ -81,6 +92,9 @@ class Scheduler:
     Attributes:
         failure: Why the simulation cannot continue. Each wait of the test's thread raises it.
         limit: The time at which the simulation fails.
+        real_work: While one of these is true, virtual time passes no faster than real time.
+        has_awaited_real_io: Whether that has happened, so that the run may not repeat.
+        while_dead: The context in which a killed thread waits for the end of the simulation.
     """
 
     def __init__(
@@ -89,7 +103,10 @@ class Scheduler:
         self.now = core.now
         self.failure: SimulationError | None = None
         self.limit = max_seconds * 1e6
-        self.is_picking = False
+        self.is_picking = self.has_awaited_real_io = self._is_closing = False
+        self.real_work: list[Callable[[], bool]] = []
+        self.while_dead: Callable[[], contextlib.AbstractContextManager[None]]
+        self.while_dead = contextlib.nullcontext
         self._core = core
         self._on_news = on_news
         self._pid = os.getpid()
@@ -110,6 +127,11 @@ class Scheduler:
         return self._current.group
 
     @property
+    def process(self) -> object:
+        """Identifies the test, or one start of a task, with the threads that it has started."""
+        return self._current.process
+
+    @property
     def has_turn(self) -> bool:
         """Whether the caller is the running thread of the simulation."""
         return self._current.thread.ident == threading.get_ident() and self._pid == os.getpid()
@@ -126,13 +148,25 @@ class Scheduler:
         """Schedules a function that does not wait."""
         heapq.heappush(self._timers, (self.after(seconds), next(self._timer_numbers), function))
 
-    def wait(self, is_ready: Callable[[], object] | None, seconds: float | None = None) -> bool:
-        """Lets the others run until `is_ready()` or the timeout. Returns whether it is ready."""
+    def wait(
+        self,
+        is_ready: Callable[[], object] | None,
+        seconds: float | None = None,
+        *,
+        is_real: bool = False,
+    ) -> bool:
+        """Lets the others run until `is_ready()` or the timeout. Returns whether it is ready.
+
+        Args:
+            is_real: Whether `is_ready` depends on real I/O.
+        """
         me = self.check_alive()
         if self.is_picking:
             raise SimulationError("a callback of the simulation tried to wait")
         self._waits += 1
-        me.is_ready, me.deadline = is_ready, math.inf if seconds is None else self.after(seconds)
+        me.is_ready, me.awaits_real_io = is_ready, is_real
+        # The extra microsecond exceeds the rounding error in a difference of two clock readings.
+        me.deadline = math.inf if seconds is None else self.after(seconds) + 1
         if (successor := self._pick()) is not me:
             self._switch(me, successor)
         self.check_alive()
@@ -156,9 +190,15 @@ class Scheduler:
             self.failure = self.failure or OutsideSimulationError(_FORKED)
 
     def check_alive(self) -> _Thread:
-        """Raises unless the calling thread may continue."""
+        """Raises unless the calling thread may continue. A killed one first waits for the end."""
         self.check_turn()
         me = self._current
+        if me.kills and not self._is_closing:
+            if self.is_picking:
+                return me
+            with self.while_dead():
+                me.is_dead, me.deadline, me.awaits_real_io = True, math.inf, False
+                self._switch(me, self._pick())
         if me.kills > _MAX_KILLS:
             self._exit(me)
             me.turn.acquire()  # Nothing releases it.
@@ -171,20 +211,24 @@ class Scheduler:
 
     def start(self, thread: threading.Thread, group: ThreadGroup | None = None) -> None:
         """Starts a thread. By default, a task owns the threads that it starts."""
-        kills = self._current.kills if group is None else 0
+        kills, process = 0, object()
         if group is None:
+            kills, process = self._current.kills, self.process
             group = self.new_group("thread") if self._current is self._main else self.group
-        me = _Thread(thread, group, self.after(self._random.uniform(0, 0.0002)), kills=kills)
-        me.turn.acquire()
+        start = self.after(self._random.uniform(0, 0.0002))
+        me = _Thread(thread, group, process, start, kills=kills)
+        outside(me.turn.acquire)
         run = thread.run
 
         def run_in_turn() -> None:
             self._await_turn(me)
             set_redirected(True)
             try:
-                with contextlib.suppress(Killed):
-                    self.check_alive()
-                    run()
+                self.check_alive()
+                run()
+            except BaseException as error:
+                if not me.kills and not isinstance(error, Killed):
+                    raise
             finally:
                 self._exited.append(thread)
                 self._exit(me)
@@ -192,18 +236,17 @@ class Scheduler:
         if thread.ident is None:  # Otherwise the start raises.
             thread.daemon = True
             thread.run = run_in_turn  # type: ignore[method-assign]
-        was_redirected = set_redirected(False)
-        try:
-            _thread_start(thread)
-        finally:
-            set_redirected(was_redirected)
+        outside(_thread_start, thread)
         self._threads.append(me)
 
     def is_running(self, thread: threading.Thread) -> bool:
-        return any(each.thread is thread for each in self._threads)
+        return any(each.thread is thread and not each.is_dead for each in self._threads)
+
+    def is_dead(self, thread: threading.Thread) -> bool:
+        return any(each.thread is thread and each.is_dead for each in self._threads)
 
     def kill(self, group: ThreadGroup) -> None:
-        """Makes each thread of the group raise `Killed` at its next turn."""
+        """Stops the threads of the group. Their `finally` blocks run only in `close`."""
         for each in self._threads:
             if each.group is group:
                 each.kills = each.kills or 1
@@ -213,12 +256,17 @@ class Scheduler:
             each.group.paused_until = 0
 
     def close(self) -> None:
-        """Kills all other threads, and waits for them."""
-        while len(self._threads) > 1:
-            victim = self._threads[-1]
-            victim.kills = victim.kills or 1
-            self.failure = self.failure or SimulationError("the simulated cluster is closed")
-            self._switch(self._main, victim)
+        """Unwinds all other threads. The dead ones come last, because they need their locks."""
+        self._is_closing = True
+        if len(self._threads) == 1:
+            return
+        self.failure = self.failure or SimulationError("the simulated cluster is closed")
+        with _silence():
+            while len(self._threads) > 1:
+                victim = min(reversed(self._threads[1:]), key=lambda each: each.is_dead)
+                victim.kills = victim.kills or 1
+                self._switch(self._main, victim)
+            gc.collect(0)  # Nothing has been collected since the start.
 
     def _pick(self) -> _Thread:
         self.is_picking = True
@@ -231,8 +279,7 @@ class Scheduler:
                     return ready[0] if len(ready) == 1 else self._random.choice(ready)
                 if now >= self.limit:
                     raise SimulationError(self._describe_waits())
-                for connection in self._core.run(math.ceil(self._next_time(now))):
-                    self._on_news(connection)
+                self._advance(now)
         except SimulationError as error:
             self.failure = error
         except Exception as error:
@@ -241,6 +288,16 @@ class Scheduler:
         finally:
             self.is_picking = False
         return self._main
+
+    def _advance(self, now: int) -> None:
+        is_real = any(each.awaits_real_io for each in self._threads)
+        is_real = is_real or any(is_working() for is_working in self.real_work)
+        end = min(self._next_time(now), now + _REAL_STEP_US if is_real else math.inf)
+        for connection in self._core.run(math.ceil(end)):
+            self._on_news(connection)
+        if is_real:
+            self.has_awaited_real_io = True
+            outside(sleep, (self.now() - now) / 1e6)
 
     def _next_time(self, now: int) -> float:
         end = min(self.limit, self._timers[0][0]) if self._timers else self.limit
@@ -307,10 +364,12 @@ class Scheduler:
             f"the test has not ended after {self.limit / 1e6:g} virtual seconds. If it needs more, "
             "pass max_seconds to the cluster. The threads wait here:"
         ]
-        for each in self._threads:
-            stack = traceback.extract_stack(frames.get(each.thread.ident or 0))
-            own = [at for at in stack if not at.filename.startswith(_LIBRARY_PATHS)] or stack
-            lines.append(f"  {each.group.name}: {own[-1].filename}:{own[-1].lineno} {own[-1].line}")
+        for each in (each for each in self._threads if not each.is_dead):
+            for stack in _stacks(frames[each.thread.ident or 0]):
+                at = ([at for at in stack if not at.filename.startswith(_LIBRARY_PATHS)] or stack)[
+                    -1
+                ]
+                lines.append(f"  {each.group.name}: {at.filename}:{at.lineno} {at.line}")
         return "\n".join(lines)
 
 
@@ -320,8 +379,37 @@ _LIBRARY_PATHS = (
 )
 
 
+def _stacks(frame: FrameType) -> Iterator[traceback.StackSummary]:
+    """Yields the stack of a thread, and those of the coroutines in its event loop."""
+    yield traceback.extract_stack(frame)
+    for caller, _ in traceback.walk_stack(frame):
+        if caller.f_code is asyncio.BaseEventLoop.run_forever.__code__:
+            for task in asyncio.all_tasks(caller.f_locals["self"]):
+                frames = []
+                coroutine: object = task.get_coro()
+                while awaiting := getattr(coroutine, "cr_frame", None):
+                    frames.append((awaiting, awaiting.f_lineno))
+                    coroutine = getattr(coroutine, "cr_await", None)
+                if frames:
+                    yield traceback.StackSummary.extract(frames)
+
+
+@contextlib.contextmanager
+def _silence() -> Iterator[None]:
+    """Hides the complaints of code that is being unwound, which a killed process would not make."""
+    level, hook = logging.root.manager.disable, sys.unraisablehook
+    logging.disable()
+    sys.unraisablehook = lambda _: None
+    try:
+        with warnings.catch_warnings(action="ignore"):
+            yield
+    finally:
+        sys.unraisablehook = hook
+        logging.disable(level)
+
+
 def _can_run(thread: _Thread, now: int) -> bool:
     if thread.kills:
-        return True
+        return not thread.is_dead
     is_due = thread.deadline <= now or (thread.is_ready is not None and bool(thread.is_ready()))
     return is_due and thread.group.paused_until <= now

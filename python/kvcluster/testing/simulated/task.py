@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import asyncio
+import inspect
 import math
 import threading
 from collections.abc import Callable
@@ -24,7 +26,7 @@ class Task(Generic[T]):
     def __init__(
         self,
         scheduler: Scheduler,
-        function: Callable[[], T],
+        function: Callable[[], object],
         group: ThreadGroup,
         record: Callable[[str, str], None],
         disconnect: Callable[[ThreadGroup], None],
@@ -70,7 +72,10 @@ class Task(Generic[T]):
         self._group.paused_until = 0
 
     def kill(self) -> None:
-        """Ends the task like a crash. Its connections close, and its cleanup sends no command."""
+        """Ends the task like a crash. Its connections close, and its locks become free.
+
+        Its `finally` blocks run only when the cluster closes, and cannot send commands.
+        """
         self._record("task_killed", f"{self.name} killed")
         self._scheduler.kill(self._group)
         self._disconnect(self._group)
@@ -107,7 +112,8 @@ class Task(Generic[T]):
         error: BaseException | None = None
         value: Any = None
         try:
-            value = self._function()
+            if inspect.iscoroutine(value := self._function()):
+                value = asyncio.run(value)
         except Killed:
             return
         except BaseException as raised:  # This includes the outcomes of pytest.
