@@ -13,6 +13,7 @@
 #include "node/directory_state.hpp"
 #include "server/logging/crash_reporter.hpp"
 #include "storage/directory/restored_directory.hpp"
+#include "storage/directory/temporary_data.hpp"
 #include "storage/snapshot/snapshot_check.hpp"
 #include "value_class.hpp"
 
@@ -41,6 +42,10 @@ class CheckedRestore {
   void resume_ttls(WallMillis time) {
     require(restore_ != nullptr, "the restore is already finished or abandoned");
     value_or_throw(restore_->resume_ttls(time));
+  }
+  void keep_settings(const std::string& text) {
+    require(restore_ != nullptr, "the restore is already finished or abandoned");
+    if (!text.empty()) value_or_throw(restore_->keep_settings(text));
   }
   void finish() {
     require(restore_ != nullptr, "the restore is already finished or abandoned");
@@ -143,6 +148,11 @@ void register_backup(py::module_& module) {
       required("hashes", &ExportSummary::hashes, "Hashes with such fields."),
       required("first_hashes", &ExportSummary::first_hashes, "(database, key) of the first ten."),
       required("users", &ExportSummary::users, "ACL users omitted."));
+  module.def(
+      "delete_if_temporary",
+      [](const std::string& path) { value_or_throw(storage::delete_if_temporary(path)); },
+      py::arg("path"),
+      "Empties the directory of a node without persistence. Raises Unavailable if it runs.");
   py::class_<SnapshotCheck>(module, "Check", "Incremental verifier for a snapshot stream.")
       .def(py::init<>())
       .def("feed", &feed_without_gil<SnapshotCheck>, py::arg("data"),
@@ -193,6 +203,12 @@ void register_backup(py::module_& module) {
           "key_count",
           [](const DirectoryState& self) { return value_or_throw(self.state())->key_count(); },
           "Number of keys at the applied index.")
+      .def_property_readonly(
+          "data_bytes",
+          [](const DirectoryState& self) {
+            return value_or_throw(self.state())->keyspace().sizes().total();
+          },
+          "Size of the data at the applied index, as the quota counts it.")
       .def_property_readonly("users", &stored_users,
                              "Rules of each ACL user, except for an unchanged default user.")
       .def_property_readonly("settings", &stored_settings,
@@ -236,6 +252,8 @@ void register_backup(py::module_& module) {
            "Writes the next chunk. Raises Corruption or StorageError.")
       .def("resume_ttls", &CheckedRestore::resume_ttls, py::arg("wall_ms"),
            "Makes the TTLs continue from `wall_ms` when the new cluster forms.")
+      .def("keep_settings", &CheckedRestore::keep_settings, py::arg("text"),
+           "Keeps the eviction limits and the need for a password that the backup has recorded.")
       .def("finish", &CheckedRestore::finish, ReleaseGil(),
            "Syncs the directory. Raises StorageError, or Corruption if the stream is truncated.")
       .def("abandon", &CheckedRestore::abandon, ReleaseGil(),

@@ -6,9 +6,9 @@ kv_layer(frontend
     acl/inherited_state.cpp
     acl/password_history.cpp
     admin/backup_commands.cpp
-    admin/changed_arguments.cpp
     admin/client_queries.cpp
     admin/config_commands.cpp
+    admin/eviction_arguments.cpp
     admin/kv_commands.cpp
     admin/members_commands.cpp
     admin/peer_queries.cpp

@@ -118,20 +118,17 @@ void Node::update_quota() {
 
 // CONFIG SET outlasts a restart, unlike in Redis, so an operator may change a flag without effect.
 void Node::log_overridden_settings() {
-  if (ports_.clients.is_quota_changing()) return;
-  const std::pair<BytesView, std::string> own_settings[] = {
-      {kv::kMaxDataSetting, std::to_string(options_.replica.max_data_bytes)},
-      {kv::kEvictionPolicySetting, options_.replica.eviction.policy},
-      {kv::kEvictionDatabasesSetting, options_.replica.eviction.databases}};
+  const kv::QuotaSettings settings{options_.replica.max_data_bytes, options_.replica.eviction};
   std::string overrides;
-  for (const auto& [name, own] : own_settings) {
+  for (const BytesView name : kv::kEvictionLimits) {
     const BytesView stored = kv::setting_text(replica()->state().keyspace(), name);
-    if (!stored.empty() && stored != own)
+    const Bytes own = settings.value_of(name);
+    if (!stored.empty() && stored != own && !ports_.clients.is_bound(name))
       overrides += fmt::format("{} is {} instead of {}. ", name, stored, own);
   }
   if (std::exchange(overrides_, overrides) == overrides || overrides.empty()) return;
-  ports_.log.warn("CONFIG SET overrides this node's settings, also after a restart: " + overrides +
-                      "To return to a node's own value, set the setting to the empty string",
+  ports_.log.warn("a stored value overrides this node's settings: " + overrides +
+                      "To return to a node's own value, use CONFIG SET with the empty string",
                   {{"event", "settings_overridden"}});
 }
 

@@ -185,7 +185,9 @@ Status Node::join_cluster(const Formation& formation) {
   }
   const replica::Genesis& genesis = *formation.genesis();
   if (genesis.predecessor) {
-    KV_TRY(write_genesis_after_backup(genesis, std::exchange(backup_meta_, {}), *store_, ports_));
+    const kv::QuotaSettings own{options_.replica.max_data_bytes, options_.replica.eviction};
+    KV_TRY(
+        write_genesis_after_backup(genesis, std::exchange(backup_meta_, {}), own, *store_, ports_));
     return reopen_store();
   }
   auto restored = write_genesis(genesis, *store_, ports_.log);

@@ -83,7 +83,7 @@ class Clients {
   virtual void complete(replica::Completion&& completion) = 0;
   // See replica::Options for these six.
   [[nodiscard]] virtual std::optional<kv::QuotaSettings> quota_of(NodeId member) const = 0;
-  [[nodiscard]] virtual bool is_quota_changing() const = 0;
+  [[nodiscard]] virtual bool is_bound(BytesView name) const = 0;
   [[nodiscard]] virtual bool wants_reply(std::uint64_t request, bool is_optional) const = 0;
   [[nodiscard]] virtual bool has_unread_replies(std::uint64_t connection) const = 0;
   [[nodiscard]] virtual replica::ClientWait client_wait(std::uint64_t connection) const = 0;

@@ -39,7 +39,7 @@ replica::Options connect_options(replica::Options options, storage::Store& store
   options.client_wait = [&clients](std::uint64_t id) { return clients.client_wait(id); };
   options.has_tracking_clients = [&clients] { return clients.has_tracking_clients(); };
   options.quota_of = [&clients](NodeId member) { return clients.quota_of(member); };
-  options.is_quota_changing = [&clients] { return clients.is_quota_changing(); };
+  options.is_bound = [&clients](BytesView name) { return clients.is_bound(name); };
   options.wants_reply = [&clients](std::uint64_t id, bool is_optional) {
     return clients.wants_reply(id, is_optional);
   };

@@ -10,6 +10,7 @@
 
 #include "kv/codec/command_entry.hpp"
 #include "kv/machine/meta.hpp"
+#include "kv/state/keyspace.hpp"
 #include "node/repair.hpp"
 #include "storage/directory/restored_directory.hpp"
 
@@ -65,6 +66,34 @@ Result<Bytes> with_resumed_ttls(BytesView backup, const storage::Store& store, W
   Bytes encoded;
   kv::encode(state->meta, state->counts, state->hash, encoded);
   return encoded;
+}
+
+// The other members copy the stored values with the data, so no leader ever lacks them.
+Status keep_eviction_limits(kv::StateMachine& state, const kv::QuotaSettings& own,
+                            storage::Disk& disk, EventLog& log) {
+  const auto recorded = storage::read_settings(disk);
+  KV_TRY(recorded);
+  for (const BytesView name : kv::kEvictionLimits) {
+    const auto found = recorded->find(Bytes(name));
+    if (found == recorded->end() || !kv::setting_text(state.keyspace(), name).empty()) continue;
+    const auto value = kv::find_cluster_setting(name)->normalize(found->second);
+    if (!value)
+      return fail(ErrorCode::kCorruption,
+                  fmt::format("{}/{} has an invalid {}. Correct it, or restore the backup again",
+                              disk.path(), storage::kSettingsFile, name));
+    // The policy has been decided by now. Without eviction, a quota only refuses writes.
+    const bool evicts =
+        kv::eviction_settings(state.keyspace(), own.eviction).policy != "noeviction";
+    if (kv::evicts_no_more(name, own.value_of(name), *value) ||
+        (name == kv::kMaxDataSetting && !evicts))
+      continue;
+    state.store_setting(name, *value);
+    log.warn(fmt::format("{} stays {} as in the backup, because {} would evict more. To change it, "
+                         "use CONFIG SET",
+                         name, *value, own.value_of(name)),
+             {{"event", "backup_limit_kept"}});
+  }
+  return {};
 }
 
 }  // namespace
@@ -269,7 +298,8 @@ Status offer_backup(BytesView backup, storage::Store& store, const Ports& ports)
 }
 
 Status write_genesis_after_backup(const replica::Genesis& genesis, BytesView backup,
-                                  storage::Store& store, const Ports& ports) {
+                                  const kv::QuotaSettings& own, storage::Store& store,
+                                  const Ports& ports) {
   const auto resumed = with_resumed_ttls(backup, store, ports.machine.wall());
   if (!resumed) return std::unexpected(resumed.error());
   storage::CheckpointMeta meta;
@@ -279,6 +309,7 @@ Status write_genesis_after_backup(const replica::Genesis& genesis, BytesView bac
       return fail(valid.error().code,
                   valid.error().context + ". Restore the backup again into a new directory");
     }
+    KV_TRY(keep_eviction_limits(state, own, store.disk(), ports.log));
     Bytes payload;
     replica::encode(genesis, payload);
     meta.applied = genesis.entry();

@@ -61,8 +61,10 @@ void log_store_opened(const storage::OpenedStore& opened, const storage::StoreOp
 // state machine metadata of the restored checkpoint.
 [[nodiscard]] Status offer_backup(BytesView backup, storage::Store& store, const Ports& ports);
 // Stores the genesis in a checkpoint on top of the backup, so a crash leaves either the backup or
-// the new cluster. The caller then reopens the store.
+// the new cluster. Also stores the eviction limits that the backup has recorded, where the node's
+// `own` values would evict more. The caller then reopens the store.
 [[nodiscard]] Status write_genesis_after_backup(const replica::Genesis& genesis, BytesView backup,
-                                                storage::Store& store, const Ports& ports);
+                                                const kv::QuotaSettings& own, storage::Store& store,
+                                                const Ports& ports);
 
 }  // namespace kvcluster::node

@@ -46,8 +46,8 @@ struct Options {
   std::function<std::optional<kv::QuotaSettings>(NodeId)> quota_of = [](NodeId) {
     return std::nullopt;
   };
-  // Returns true while this node may be about to end a stored quota or policy. Neither applies.
-  std::function<bool()> is_quota_changing = [] { return false; };
+  // Returns true if a stored value of this setting must evict no more than the node's own value.
+  std::function<bool(BytesView name)> is_bound = [](BytesView) { return false; };
   std::size_t script_cache_bytes = 64U << 20U;
   const kv::SubscriberView* subscribers = nullptr;  // for scripts; must outlive the replica
   // Returns true if a leader must hold new writes back until a checkpoint has finished.

@@ -30,6 +30,7 @@
 #include "server/process_usage.hpp"
 #include "server/watchdog.hpp"
 #include "storage/checkpoint/mapped_file.hpp"
+#include "storage/directory/temporary_data.hpp"
 
 namespace kvcluster::server {
 
@@ -127,6 +128,8 @@ Result<std::unique_ptr<Driver>> Driver::open(settings::NodeOptions options) {
   const std::uint64_t faults = major_page_faults();
   KV_TRY(kv::catch_corruption([&] { return driver->node_.open(); }));
   driver->startup_page_faults_ = major_page_faults() - faults;
+  KV_TRY(driver->decide_persistence());
+  KV_TRY(check_restored_password(driver->options_, driver->node_.store()->disk()));
   if (const std::string path = find_later_writes(driver->workers_.dump());
       !path.empty() && driver->is_alone()) {
     return fail(ErrorCode::kUnavailable, describe_redis_write(path));
@@ -274,6 +277,21 @@ bool Driver::is_alone() const {
                             : options_.peers.empty() && options_.join.empty();
 }
 
+Status Driver::decide_persistence() {
+  const storage::Store& store = *node_.store();
+  const bool is_new = node_.replica() == nullptr && !store.checkpoints().meta();
+  options_.delete_at_stop =
+      options_.delete_at_stop && is_alone() && (is_new || storage::is_temporary(store.disk()));
+  return storage::set_temporary(store.disk(), options_.delete_at_stop);
+}
+
+void Driver::keep_data() {
+  options_.delete_at_stop = false;
+  log_->info("this node keeps its data from now on", {{"event", "persistence_on"}});
+  if (const Status status = decide_persistence(); !status)
+    post([this, error = status.error()] { node_.fail(error); });
+}
+
 // The other members of a larger cluster would serve the same data, so stopping one would not help.
 void Driver::on_redis_file_changed(const std::string& path, bool is_stale) {
   if (is_stale && is_alone())
@@ -289,7 +307,11 @@ void Driver::reload() {
 }
 
 void Driver::change_options(const settings::NodeOptions& options) {
+  const bool turns_persistence_on =
+      options_.delete_at_stop &&
+      (!options.delete_at_stop || options.dump_interval > options_.dump_interval);
   options_ = options;
+  if (turns_persistence_on) keep_data();
   KV_CHECK(log_->set_level(options_.log_level).has_value(),
            "CONFIG SET accepted an invalid log level");
   node_.set_limits(options_.limits);
@@ -327,6 +349,7 @@ void Driver::iterate() {
   const Instant begin = monotonic_now();
   for (const auto& [to, message] : clients_.poll(begin)) membership_.network().send(to, message);
   node_.iterate();
+  if (options_.delete_at_stop && !is_alone()) keep_data();
   clients_.record_iteration(begin, monotonic_now());
   record_sync_latency();
   if (begin >= next_http_poll_) {
@@ -395,6 +418,7 @@ Result<std::uint64_t> Driver::free_disk_bytes() const {
 
 void Driver::on_replica_start(const raft::Restored& /*restored*/) {
   nodes_on_disk_ = storage::count_colocated_nodes(options_.data_dir, node_.store()->identity());
+  record_settings(options_, node_.store()->disk(), *log_);
 }
 
 void Driver::on_iteration(const replica::Replica& /*replica*/) {

@@ -103,6 +103,9 @@ class Driver final : public frontend::LocalNode, node::Machine, node::Observer {
   Duration drain();
   void poll_http(bool probes_only);
   [[nodiscard]] bool is_alone() const;
+  // Marks a new directory if the node has --delete-at-stop, and makes any other one durable.
+  [[nodiscard]] Status decide_persistence();
+  void keep_data();
   void on_redis_file_changed(const std::string& path, bool is_stale);
   // Records the latency of any WAL syncs since the last call.
   void record_sync_latency();

@@ -7,13 +7,13 @@
 #include <sstream>
 #include <utility>
 
+#include "storage/directory/restored_directory.hpp"
 #include "storage/posix_disk.hpp"
 
 namespace kvcluster::server {
 namespace {
 
 constexpr const char* kPasswordHistoryFile = "PASSWORDS";
-constexpr const char* kArgumentsFile = "ARGUMENTS";
 
 // Returns nullopt if the file does not exist.
 Result<std::optional<Bytes>> read_earlier_setting(storage::Disk& disk, const char* name) {
@@ -30,9 +30,7 @@ Status open_earlier_settings(const std::string& data_dir, const replica::Replica
   if (!opened) return std::unexpected(std::move(opened).error());
   const std::shared_ptr<storage::Disk> disk = std::move(*opened);
   const auto passwords = read_earlier_setting(*disk, kPasswordHistoryFile);
-  const auto arguments = read_earlier_setting(*disk, kArgumentsFile);
   KV_TRY(passwords);
-  KV_TRY(arguments);
 
   frontend::PasswordHashes saved;
   std::istringstream lines(passwords->value_or(""));
@@ -52,15 +50,31 @@ Status open_earlier_settings(const std::string& data_dir, const replica::Replica
         {{"event", "password_not_recorded"}});
   };
   clients.passwords().open(std::move(saved), save_passwords, was_open);
-  clients.arguments().open(*arguments, [disk, &log](BytesView record) {
-    const Status written = storage::replace_file(*disk, kArgumentsFile, record);
-    if (written) return;
-    log.warn(fmt::format("failed to record the eviction settings: {}. After the next start, check "
-                         "them with CONFIG GET",
-                         written.error().context),
-             {{"event", "arguments_not_recorded"}});
-  });
   return {};
+}
+
+Status check_restored_password(const settings::NodeOptions& options, storage::Disk& disk) {
+  const auto is_needed = disk.exists(storage::kNeedsPasswordFile);
+  KV_TRY(is_needed);
+  if (!*is_needed || !options.password.empty() || options.allow_no_password) return {};
+  return fail(ErrorCode::kInvalidArgument,
+              fmt::format("the data in {} was restored from a node that had a password, but this "
+                          "node has none. Set --requirepass-file FILE. To serve the data to "
+                          "anybody, set --allow-no-password for the first start",
+                          disk.path()));
+}
+
+void record_settings(const settings::NodeOptions& options, storage::Disk& disk,
+                     node::EventLog& log) {
+  const Bytes text = frontend::settings_for_backup(options);
+  Status status = storage::remove_file(disk, storage::kNeedsPasswordFile);
+  if (status &&
+      storage::read_file(disk, storage::kSettingsFile, storage::kMaxSettingsBytes) != text)
+    status = storage::replace_file(disk, storage::kSettingsFile, text);
+  if (status) return;
+  log.warn(
+      "failed to record the settings for a backup of this directory: " + status.error().context,
+      {{"event", "settings_not_recorded"}});
 }
 
 }  // namespace kvcluster::server

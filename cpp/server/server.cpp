@@ -16,6 +16,7 @@
 #include "server/driver.hpp"
 #include "server/http_endpoints.hpp"
 #include "storage/checkpoint/lmdb_tree.hpp"
+#include "storage/directory/temporary_data.hpp"
 
 namespace kvcluster::server {
 namespace {
@@ -64,8 +65,11 @@ struct Server::Impl {
     }
     // Run the tasks that were posted before `stopped` was set, because callers may be waiting.
     driver->run_remaining_tasks();
+    const bool deletes = driver->options().delete_at_stop && !driver->node().failure();
     driver.reset();  // releases the data directory, ports and threads
+    const Status deleted = deletes ? storage::delete_if_temporary(options.data_dir) : Status();
     const std::scoped_lock lock(mutex);
+    if (!deleted) failure = deleted.error();
     finished = true;
     changed.notify_all();
   }

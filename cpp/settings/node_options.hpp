@@ -143,6 +143,7 @@ struct NodeOptions {
   Duration dump_interval = std::chrono::hours(1);  // zero: only on request
   bool dump_at_stop = false;
   std::string dump_link;
+  bool delete_at_stop = false;  // see storage/directory/temporary_data.hpp
   // As in Redis, `save ""` turns the dump at a stop off. The link replaces Redis's append-only
   // file, which does not depend on `save`.
   [[nodiscard]] bool needs_final_dump() const {

@@ -346,6 +346,10 @@ inline constexpr auto kRows<NodeOptions> = std::to_array<Row<NodeOptions>>({
      {"dump-link", "FILE",
       "Hard link to --dump-file, beside the manifest of a Redis append-only file. --dump-at-stop "
       "creates it, and a start removes it"}},
+    {&NodeOptions::delete_at_stop,
+     {"delete-at-stop", "",
+      "Delete the data at a clean stop, if the directory has always had this setting and no "
+      "peers"}},
     {&NodeOptions::max_data_bytes,
      {"max-data-bytes", "BYTES",
       "Data size quota. At the quota, keys are evicted or writes that add data fail with OOM; 0 "

@@ -18,6 +18,7 @@ kv_layer(storage
     directory/repair_marker.cpp
     directory/restored_directory.cpp
     directory/quarantine.cpp
+    directory/temporary_data.cpp
     disk.cpp
     log_recovery.cpp
     posix_disk.cpp

@@ -24,6 +24,14 @@ Result<std::unique_ptr<File>> open_or_create(Disk& disk, const std::string& name
   return file;
 }
 
+Status remove_file(Disk& disk, const std::string& name) {
+  const auto exists = disk.exists(name);
+  KV_TRY(exists);
+  if (!*exists) return {};
+  KV_TRY(disk.remove(name));
+  return disk.sync_directory("");
+}
+
 Result<Bytes> read_file(Disk& disk, const std::string& name, std::size_t max_bytes) {
   auto file = disk.open(name, OpenMode::kExisting);
   if (!file) return std::unexpected(std::move(file).error());

@@ -118,6 +118,8 @@ class Disk {
 // Requires: `name` is in the root directory.
 // Errors: kIo, kDiskFull.
 [[nodiscard]] Status replace_file(Disk& disk, const std::string& name, BytesView bytes);
+// Durably removes a file in the root directory, if it exists.
+[[nodiscard]] Status remove_file(Disk& disk, const std::string& name);
 
 // Opens a file without truncating it, or durably creates it. Requires: `name` is in a subdirectory.
 [[nodiscard]] Result<std::unique_ptr<File>> open_or_create(Disk& disk, const std::string& name);

@@ -69,6 +69,7 @@ class Store {
   // Makes the next open() check all records, regardless of mark().
   void distrust() { table_->base().environment()->tree().distrust(); }
 
+  [[nodiscard]] Disk& disk() const { return directory_->disk(); }
   [[nodiscard]] const Identity& identity() const { return *directory_->identity(); }
   // Returns the minimum revision that was set when this directory was restored from a backup, or 0.
   [[nodiscard]] Result<Index> min_revision() const;

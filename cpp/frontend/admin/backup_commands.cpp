@@ -1,7 +1,7 @@
 // KV.BACKUP: streams an online backup of this node's state.
 //
-//   BEGIN [index]        returns the id, log position and approximate size of a backup that
-//                        includes entry `index` and everything that this node has applied
+//   BEGIN [index]        returns the id, log position, approximate size and settings of a backup
+//                        that includes entry `index` and everything that this node has applied
 //   READ backup offset   returns the next chunk, which is empty at the end
 //   END backup           releases the backup
 //   LOG index            returns the next index and committed entries
@@ -18,7 +18,9 @@
 
 #include "base/integer.hpp"
 #include "frontend/admin/admin_commands.hpp"
+#include "frontend/admin/eviction_arguments.hpp"
 #include "frontend/reply/client_errors.hpp"
+#include "frontend/reports/setting_checks.hpp"
 #include "kv/commands/generic/config_command.hpp"
 #include "kv/error_line.hpp"
 #include "kv/state/cluster_settings.hpp"
@@ -106,7 +108,7 @@ constexpr kv::Subcommand kBackupSubcommands[] = {
     {"stored", "", "Set the time of the last stored backup to now."},
 };
 
-void run_backup(const CommandCall& call) {
+void run_backup(const CommandCall& call, Parts& parts) {
   if (call.args.size() == 2 && equals_ignoring_case(call.args[1], "stored"))
     return record_time(call, {kv::kLastBackupSetting});
   if (equals_ignoring_case(call.args[1], "archived")) {
@@ -128,6 +130,14 @@ void run_backup(const CommandCall& call) {
   }
   if (const auto error = not_serving_error(call.view)) return call.send_error(*error);
   request->reply_id = call.submitter.reserve({.version = call.client.version});
+  if (request->kind == BackupAction::kBegin) {
+    call.submitter.transform(request->reply_id, [&parts](kv::Reply reply) {
+      const Bytes text = settings_for_backup(parts.view.options(), peer_settings(parts));
+      if (auto* const fields = std::get_if<kv::Map>(&reply.value))
+        fields->items.emplace_back(kv::Reply::bulk("settings"), kv::Reply::bulk(text));
+      return reply;
+    });
+  }
   call.view.back_up(*request);
 }
 

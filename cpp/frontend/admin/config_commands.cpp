@@ -65,7 +65,7 @@ std::string save_rule(const settings::NodeOptions& options) {
 NamesAndValues list_settings(const NodeView& view) {
   NamesAndValues result = {
       {"appendfsync", "always"},
-      {"appendonly", "yes"},
+      {"appendonly", view.options().delete_at_stop ? "no" : "yes"},
       {"maxmemory-clients", std::to_string(view.options().budget().client_bytes)},
       {"save", save_rule(view.options())}};
   const auto add = [&result](const settings::Setting& setting, const auto& value) {
@@ -185,6 +185,14 @@ std::vector<BytesView> requested_changes(const NodeView& view, Args pairs) {
 
 HandlerResult config_set(const CommandCall& call, Parts& parts) {
   if (call.args.size() == 2 || call.args.size() % 2 != 0) return wrong_arity("config|set");
+  for (std::size_t i = 2; i < call.args.size(); i += 2) {
+    if (!equals_ignoring_case(call.args[i], "appendonly") ||
+        !equals_ignoring_case(call.args[i + 1], "yes"))
+      continue;
+    settings::NodeOptions durable = call.options;
+    durable.delete_at_stop = false;
+    call.view.change_options(durable);
+  }
   const std::vector<BytesView> pairs = requested_changes(call.view, call.args.subspan(2));
   if (pairs.empty()) return Reply::ok();
   bool has_node_setting = false;
@@ -208,7 +216,7 @@ HandlerResult config_set(const CommandCall& call, Parts& parts) {
   if (!encoded) return Reply::error(encoded.error());
   // This command is newer than the arguments of the node's start.
   for (std::size_t i = 0; i < words.size(); i += 2)
-    parts.changed_arguments.erase(kv::find_cluster_setting(words[i])->name);
+    parts.bounds.erase(kv::find_cluster_setting(words[i])->name);
   return LogRequest{*std::move(encoded)};
 }
 

@@ -277,7 +277,7 @@ std::optional<kv::QuotaSettings> Clients::quota_of(NodeId member) const {
 void Clients::complete(replica::Completion&& completion) {
   const std::uint64_t id = connection_of(completion.id);
   if (completion.id == PasswordHistory::kRequestId) return passwords_.writes().complete(completion);
-  if (completion.id == ChangedArguments::kRequestId)
+  if (completion.id == EvictionArguments::kRequestId)
     return arguments_.writes().complete(completion);
   if (id == 0) return parts_.pops.complete(completion);
   if (completion.outcome != replica::Completion::Outcome::kReplied)

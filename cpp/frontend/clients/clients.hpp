@@ -24,7 +24,7 @@
 #include <vector>
 
 #include "frontend/acl/password_history.hpp"
-#include "frontend/admin/changed_arguments.hpp"
+#include "frontend/admin/eviction_arguments.hpp"
 #include "frontend/clients/client_log.hpp"
 #include "frontend/clients/connections_by_address.hpp"
 #include "frontend/clients/outage_handler.hpp"
@@ -93,8 +93,8 @@ class Clients final : public node::Clients, ClientHost {
     return parts_.listeners.watches.has_tracking();
   }
   [[nodiscard]] std::optional<kv::QuotaSettings> quota_of(NodeId member) const override;
-  [[nodiscard]] bool is_quota_changing() const override {
-    return !parts_.changed_arguments.empty();
+  [[nodiscard]] bool is_bound(BytesView name) const override {
+    return parts_.bounds.contains(name);
   }
   void on_entries_applied() override { waiting_.on_entries_applied(); }
   [[nodiscard]] bool has_blocked_clients() const override { return !parts_.key_waits.empty(); }
@@ -104,7 +104,6 @@ class Clients final : public node::Clients, ClientHost {
   void close_all() override;
 
   [[nodiscard]] PasswordHistory& passwords() { return passwords_; }
-  [[nodiscard]] ChangedArguments& arguments() { return arguments_; }
   [[nodiscard]] Presence& presence() { return parts_.presence; }
   [[nodiscard]] const MemoryShare::Total& memory_total() const { return parts_.registry.memory(); }
   [[nodiscard]] const Parts& parts() const { return parts_; }
@@ -163,7 +162,7 @@ class Clients final : public node::Clients, ClientHost {
   Parts parts_;
   ClientLog log_;
   PasswordHistory passwords_;
-  ChangedArguments arguments_;
+  EvictionArguments arguments_;
   WaitingClients waiting_{*this, parts_};
   RdbTransfers rdb_transfers_{*this, view_, parts_.stats.limit_hits};
   Subscribers subscribers_{

@@ -5,7 +5,7 @@
 // such as INFO read all parts through a const reference.
 #pragma once
 
-#include <set>
+#include <map>
 #include <vector>
 
 #include "frontend/acl/access_control.hpp"
@@ -44,7 +44,8 @@ struct Parts {
   AccessControl access{view.options(), callbacks.all_commands()};
   AccessLog access_log{view, registry, stats.counters};
   InheritedState inherited;
-  std::set<BytesView> changed_arguments;  // see ChangedArguments
+  // The arguments that bound a stored value, and that value once it is known (EvictionArguments).
+  std::map<BytesView, Bytes> bounds;
   KeyWaits key_waits;
   PopLedger pops{view, batch};
   Listeners listeners;

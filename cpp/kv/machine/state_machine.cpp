@@ -124,6 +124,11 @@ void StateMachine::apply_genesis(LogPosition position, const HashKey& key, Bytes
   set_level(level);
 }
 
+void StateMachine::store_setting(BytesView name, BytesView value) {
+  impl_->keyspace.named().put(Space::kSetting, name, value);
+  impl_->keyspace.reconfigure();
+}
+
 void StateMachine::apply_empty(LogPosition position, BytesView payload, bool is_configuration) {
   impl_->begin(position);
   if (is_configuration) {

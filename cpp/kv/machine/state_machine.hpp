@@ -69,6 +69,9 @@ class StateMachine {
   // keeping the hash key and discarding the old membership.
   void apply_genesis(LogPosition position, const HashKey& key, BytesView payload,
                      FeatureLevel level = kSupportedLevels.newest);
+  // Stores a cluster setting without an entry. Requires: `value` is normalized, and the state is a
+  // restored backup that no other node has yet.
+  void store_setting(BytesView name, BytesView value);
   // Applies a no-op or configuration entry, which advances the index and history. A configuration
   // also replaces the previous one in the state checksum.
   void apply_empty(LogPosition position, BytesView payload, bool is_configuration);

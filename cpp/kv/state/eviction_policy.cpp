@@ -28,6 +28,22 @@ std::optional<std::bitset<kDatabases>> parse_database_list(BytesView text) {
 
 }  // namespace
 
+Bytes QuotaSettings::value_of(BytesView name) const {
+  if (name == kMaxDataSetting) return std::to_string(max_data_bytes);
+  return name == kEvictionPolicySetting ? eviction.policy : eviction.databases;
+}
+
+bool evicts_no_more(BytesView name, BytesView value, BytesView other) {
+  if (name == kMaxDataSetting) {
+    return value == "0" || (other != "0" && parse_integer(value) >= parse_integer(other));
+  }
+  const auto policy = [name](BytesView text) {
+    return name == kEvictionPolicySetting ? EvictionPolicy({Bytes(text), "all"})
+                                          : EvictionPolicy({"allkeys-lru", Bytes(text)});
+  };
+  return policy(other).covers(policy(value));
+}
+
 Result<Bytes> normalize_eviction_policy(BytesView value) {
   Bytes name = lower_case(value);
   const bool is_listed = fmt::format("|{}|", kEvictionPolicies).contains("|" + name + "|");

@@ -1,6 +1,7 @@
 // Which keys may be evicted to keep the data below max-data-bytes, and in which order.
 #pragma once
 
+#include <array>
 #include <bitset>
 #include <cstdint>
 
@@ -8,6 +9,7 @@
 #include "base/result.hpp"
 #include "kv/database.hpp"
 #include "kv/record/record.hpp"
+#include "kv/state/cluster_settings.hpp"
 
 namespace kvcluster::kv {
 
@@ -28,7 +30,15 @@ struct EvictionSettings {
 struct QuotaSettings {
   std::uint64_t max_data_bytes = 0;  // 0 means no quota
   EvictionSettings eviction;
+
+  // Requires: `name` is in kEvictionLimits.
+  [[nodiscard]] Bytes value_of(BytesView name) const;
 };
+
+inline constexpr std::array kEvictionLimits = {kEvictionPolicySetting, kEvictionDatabasesSetting,
+                                               kMaxDataSetting};
+// Returns true if the setting `name` evicts nothing with `value` that it keeps with `other`.
+[[nodiscard]] bool evicts_no_more(BytesView name, BytesView value, BytesView other);
 
 // These two return the form that CONFIG GET reports. An empty value is valid, and stays empty.
 // Errors: kInvalidArgument.
@@ -51,6 +61,11 @@ struct EvictionPolicy {
   [[nodiscard]] bool covers(const EvictionPolicy& other) const {
     return other.databases.none() ||
            ((other.databases & ~databases).none() && (other.needs_ttl || !needs_ttl));
+  }
+  // Keeps the keys that `other` keeps, too.
+  void restrict_to(const EvictionPolicy& other) {
+    databases &= other.databases;
+    needs_ttl |= other.needs_ttl;
   }
   [[nodiscard]] bool allows(Database database, const Record& record) const {
     return databases[database] && (!needs_ttl || record.expire_at_ms != 0);

@@ -6,6 +6,7 @@
 #include <tuple>
 #include <utility>
 
+#include "kv/state/cluster_settings.hpp"
 #include "kv/state/keyspace.hpp"
 
 namespace kvcluster::replica {
@@ -37,8 +38,15 @@ AgreedQuota::Quota AgreedQuota::with_stored_settings(std::uint64_t bytes,
 
 AgreedQuota::Quota AgreedQuota::get() const {
   const Options& options = context_.options;
-  if (options.is_quota_changing()) return {};
   Quota agreed = with_stored_settings(options.max_data_bytes, options.eviction);
+  if (options.is_bound(kv::kMaxDataSetting)) {
+    if (options.max_data_bytes == 0) return {};
+    agreed.bytes = std::max(agreed.bytes, options.max_data_bytes);
+  }
+  if (options.is_bound(kv::kEvictionPolicySetting))
+    agreed.policy.restrict_to(kv::EvictionPolicy({options.eviction.policy, "all"}));
+  if (options.is_bound(kv::kEvictionDatabasesSetting))
+    agreed.policy.restrict_to(kv::EvictionPolicy({"allkeys-lru", options.eviction.databases}));
   if (!context_.is_leader() || agreed.policy.databases.none()) return agreed;
 
   const raft::Configuration& members = context_.core.configuration();
@@ -59,8 +67,7 @@ AgreedQuota::Quota AgreedQuota::get() const {
   });
   for (std::size_t i = 0; i < needed; ++i) {
     agreed.bytes = std::max(agreed.bytes, others[i].bytes);
-    agreed.policy.databases &= others[i].policy.databases;
-    agreed.policy.needs_ttl |= others[i].policy.needs_ttl;
+    agreed.policy.restrict_to(others[i].policy);
   }
   return agreed;
 }

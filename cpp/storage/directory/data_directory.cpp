@@ -16,14 +16,13 @@
 #include "base/check.hpp"
 #include "storage/checkpoint/lmdb_tree.hpp"
 #include "storage/directory/restored_directory.hpp"
+#include "storage/directory/temporary_data.hpp"
 #include "storage/file_mode.hpp"
 #include "storage/posix_disk.hpp"
 
 namespace kvcluster::storage {
 namespace {
 
-constexpr const char* kLockFile = "LOCK";
-constexpr const char* kIdentityFile = "identity";
 constexpr std::size_t kMaxIdentityBytes = 4096;
 
 Status errno_status(const std::string& what) {
@@ -112,7 +111,8 @@ Status check_no_foreign_files(Disk& disk) {
   for (const std::string& name : *names) {
     const bool recognized = name == kLockFile || name == "wal" || name == "CURRENT" ||
                             name == "MIN_REVISION" || name.starts_with("checkpoint-") ||
-                            name.ends_with(".new") || name == kLostAndFound;
+                            name.ends_with(".new") || name == kLostAndFound ||
+                            name == kTemporaryFile;
     if (!recognized && std::ranges::count(*names, "CURRENT") != 0) {
       return fail(
           ErrorCode::kCorruption,
@@ -138,12 +138,16 @@ dev_t device_of(const std::string& path) {
 Result<Identity> read_identity_at(const std::string& path) {
   const auto disk = open_posix_disk(path);
   if (!disk) return std::unexpected(disk.error());
-  const auto raw = read_file(**disk, kIdentityFile, kMaxIdentityBytes);
-  KV_TRY(raw);
-  return decode_identity(*raw);
+  return read_identity_file(**disk, kIdentityFile);
 }
 
 }  // namespace
+
+Result<Identity> read_identity_file(Disk& disk, const char* name) {
+  const auto raw = read_file(disk, name, kMaxIdentityBytes);
+  KV_TRY(raw);
+  return decode_identity(*raw);
+}
 
 DataDirectory::~DataDirectory() {
   if (lock_fd_ < 0) return;

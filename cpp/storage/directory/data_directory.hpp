@@ -25,6 +25,11 @@ namespace kvcluster::storage {
 
 // Exists at the root of an ext4 volume and belongs to fsck. Nodes never read or remove it.
 inline constexpr const char* kLostAndFound = "lost+found";
+inline constexpr const char* kLockFile = "LOCK";
+inline constexpr const char* kIdentityFile = "identity";
+
+// Errors: kNotFound, kCorruption, kVersionMismatch, kIo.
+[[nodiscard]] Result<Identity> read_identity_file(Disk& disk, const char* name);
 
 class DataDirectory {
  public:

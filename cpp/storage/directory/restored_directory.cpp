@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <filesystem>
+#include <sstream>
 #include <system_error>
 #include <utility>
 
@@ -62,6 +63,15 @@ Result<std::optional<WallMillis>> read_resume_time(Disk& disk) {
   return read_number_file(disk, kResumeTimeFile);
 }
 
+Result<std::map<Bytes, Bytes>> read_settings(Disk& disk) {
+  const auto text = read_file(disk, kSettingsFile, kMaxSettingsBytes);
+  if (!text && text.error().code != ErrorCode::kNotFound) return std::unexpected(text.error());
+  std::map<Bytes, Bytes> values;
+  std::istringstream lines(text.value_or(""));
+  for (Bytes name; std::getline(lines, name, '=');) std::getline(lines, values[name]);
+  return values;
+}
+
 RestoredDirectory::RestoredDirectory(std::unique_ptr<DataDirectory> directory,
                                      const Identity& identity, bool created)
     : identity_(identity), created_(created), directory_(std::move(directory)) {}
@@ -117,6 +127,12 @@ Status RestoredDirectory::feed(BytesView data) {
 
 Status RestoredDirectory::resume_ttls(WallMillis time) {
   return replace_file(directory_->disk(), kResumeTimeFile, encode_number_file(time));
+}
+
+Status RestoredDirectory::keep_settings(BytesView text) {
+  if (text.contains("password=yes"))
+    KV_TRY(replace_file(directory_->disk(), kNeedsPasswordFile, {}));
+  return replace_file(directory_->disk(), kSettingsFile, text);
 }
 
 // The log is created empty. The first startup resets it to follow the snapshot, as after any

@@ -7,6 +7,7 @@
 // Not thread-safe.
 #pragma once
 
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -23,6 +24,11 @@ namespace kvcluster::storage {
 
 // This marker file prevents a node from mistaking a partial restore for a new data directory.
 inline constexpr const char* kRestoreMarkerFile = "unfinished-restore";
+// The settings of the node's last start that a backup records. Until a restored directory has
+// formed its cluster, they are those of the backup, and kNeedsPasswordFile exists if it had one.
+inline constexpr const char* kSettingsFile = "SETTINGS";
+inline constexpr const char* kNeedsPasswordFile = "NEEDS_PASSWORD";
+inline constexpr std::size_t kMaxSettingsBytes = 4096;
 
 // The upper limit for `min_revision`, and for the revision (log index) at which any cluster starts.
 // It leaves 7 * 10^12 revisions below 2^53, up to which Lua, JavaScript and Prometheus represent
@@ -33,6 +39,8 @@ inline constexpr Index kMinRevisionLimit{9'000'000'000'000'000};
 [[nodiscard]] Result<Index> read_min_revision(Disk& disk);
 // Returns the time given to RestoredDirectory::resume_ttls(), if any. Errors: kCorruption, kIo.
 [[nodiscard]] Result<std::optional<WallMillis>> read_resume_time(Disk& disk);
+// Returns the values in kSettingsFile by name, if it exists. Errors: kCorruption, kIo.
+[[nodiscard]] Result<std::map<Bytes, Bytes>> read_settings(Disk& disk);
 
 class RestoredDirectory {
  public:
@@ -52,6 +60,8 @@ class RestoredDirectory {
   // Makes each key start in the new cluster with the TTL that it had left at the wall clock time
   // `time`. Requires: finish() has not been called. Errors: kIo, kDiskFull.
   [[nodiscard]] Status resume_ttls(WallMillis time);
+  // Keeps the settings that the backup has recorded. The same requirement and errors apply.
+  [[nodiscard]] Status keep_settings(BytesView text);
   // Durably completes the restore. Errors: kCorruption if the stream is incomplete; kIo; kDiskFull.
   [[nodiscard]] Status finish();
 

@@ -293,8 +293,8 @@ class Host final : public PeerHandler,
   [[nodiscard]] std::optional<kv::QuotaSettings> quota_of(NodeId member) const override {
     return frontend_->clients().quota_of(member);
   }
-  [[nodiscard]] bool is_quota_changing() const override {
-    return frontend_->clients().is_quota_changing();
+  [[nodiscard]] bool is_bound(BytesView name) const override {
+    return frontend_->clients().is_bound(name);
   }
   [[nodiscard]] bool has_tracking_clients() const override {
     return frontend_->clients().has_tracking_clients();

@@ -69,7 +69,8 @@ def restore_archive(
         TemporaryDirectory(prefix=".replay-", dir=data_dir) as scratch,
     ):
         backup = join(source, base_name(base.number))
-        restore_backup(backup, f"{scratch}/state", identities=identities, progress=progress)
+        info = restore_backup(backup, f"{scratch}/state", identities=identities, progress=progress)
+        restore.keep_settings(info.settings)
         state = _core.backup.Directory(f"{scratch}/state")
         if not _replay(catalog, state, index, at, identities, progress):
             covers_time = at and at <= base.end_time and state.applied >= base.end_index
@@ -86,7 +87,7 @@ def restore_archive(
             progress("Restoring", written, None)
 
         state.write_to(write)
-        info = backup_info(check.finish())
+        info = backup_info(check.finish(), info.settings)
         if resume_ttls:
             restore.resume_ttls(unix_millis(at or info.time))
         restore.finish()

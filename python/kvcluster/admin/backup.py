@@ -17,7 +17,7 @@ from kvcluster.admin.backup_series import newest_backup
 from kvcluster.admin.encryption import Read, decrypting
 from kvcluster.admin.migration.snapshot import Progress
 from kvcluster.admin.storage import Location, is_directory, reading
-from kvcluster.native.backup import BackupInfo, backup_info, restore, verify
+from kvcluster.native.backup import BackupInfo, backup_info, encode_trailer, restore, verify
 
 
 class BackupWriter:
@@ -33,10 +33,10 @@ class BackupWriter:
         self._check.feed(chunk)
         self._file.write(self._compressor.compress(chunk))
 
-    def finish(self) -> BackupInfo:
+    def finish(self, settings: str) -> BackupInfo:
         """Flushes the output. Raises Corruption if the stream is incomplete or corrupt."""
-        info = backup_info(self._check.finish())
-        self._file.write(self._compressor.flush())
+        info = backup_info(self._check.finish(), settings)
+        self._file.write(self._compressor.flush() + encode_trailer(settings))
         return info
 
 
@@ -78,6 +78,8 @@ def restore_backup(
 
     Start one node on this directory and the others on empty ones. The new cluster has its own ID,
     so members of the old cluster cannot join it. A failed restore leaves `data_dir` as it was.
+    The new cluster evicts no more than the old one. If that had a password, the first start needs
+    a password or `--allow-no-password`.
 
     Args:
         source: As in `verify_backup`.

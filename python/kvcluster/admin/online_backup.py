@@ -69,12 +69,14 @@ def take_backup(
                 client.node_client(address) as node,
             ):
                 writer = BackupWriter(file)
-                for chunk, total in _chunks(node, min_index):
+                begin = "KV.BACKUP", "BEGIN", min_index
+                begun = mapping(_call(node, *begin, timeout=_BEGIN_TIMEOUT_SECONDS))
+                for chunk in _chunks(node, begun["backup"]):
                     writer.write(chunk)
                     received += len(chunk)
                     if progress is not None:
-                        progress(received, max(total, received))
-                info = writer.finish()
+                        progress(received, max(begun["about_bytes"], received))
+                info = writer.finish(text(begun.get("settings", "")))
                 if cluster not in (None, info.cluster):
                     raise Unavailable(f"the node belongs to cluster {info.cluster}, not {cluster}")
                 return info
@@ -123,15 +125,13 @@ def _node_failure(address: Address, error: Exception) -> str:
     return f"{format_address(address)}: {error}"
 
 
-def _chunks(node: redis.Redis, min_index: int) -> Iterator[tuple[bytes, int]]:
-    """Yields each chunk of a snapshot with the estimated total size."""
-    begun = mapping(_call(node, "KV.BACKUP", "BEGIN", min_index, timeout=_BEGIN_TIMEOUT_SECONDS))
+def _chunks(node: redis.Redis, backup: int) -> Iterator[bytes]:
     offset = 0
-    while chunk := _read(node, begun["backup"], offset):
-        yield chunk, begun["about_bytes"]
+    while chunk := _read(node, backup, offset):
+        yield chunk
         offset += len(chunk)
     with suppress(redis.ConnectionError, redis.TimeoutError):  # The data is complete.
-        _call(node, "KV.BACKUP", "END", begun["backup"])
+        _call(node, "KV.BACKUP", "END", backup)
 
 
 def _read(node: redis.Redis, backup: int, offset: int) -> Reply:

@@ -10,6 +10,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
+from kvcluster.admin.migration.redis_files import NEEDS_PASSWORD
 from kvcluster.admin.safe_path import check_private, private_directory
 from kvcluster.cli.background_state import (
     STATE_FILE,
@@ -262,6 +263,7 @@ class BackgroundCluster:
                 "http-port": _http_port(node.port),
             },
         )
+        (spec.data_dir / NEEDS_PASSWORD).unlink(missing_ok=True)  # `up` never has a password.
         node.log.touch(mode=0o600)
         process = NodeProcess(spec)
         try:

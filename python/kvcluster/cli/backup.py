@@ -407,7 +407,7 @@ def restore(
         show.line(f"restored into {target}: {_describe(info)}")
         if not resume_ttls:
             show.note("Keys whose TTL has passed since then will expire. --resume-ttls keeps them.")
-        show.note("A backup lacks the settings of the old command line or config file. Reuse them.")
+        show.note("Reuse the password and the other settings of the old nodes.")
         if replace:
             show.line("The users and stored settings are now those of the backup.")
             show.note("Later ACL changes are undone, which can open the node. Check ACL LIST.")

@@ -10,6 +10,7 @@ from __future__ import annotations
 import os
 import secrets
 import struct
+import zlib
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
@@ -24,6 +25,9 @@ READ_BYTES = 1 << 20
 _MAGIC = zstandard.FRAME_HEADER
 # The magic number, the version and the cluster ID. See docs/internals/format.md.
 _SNAPSHOT_PREFIX = struct.Struct("<4sH2x16s")
+# The settings follow the snapshot in a frame that Zstandard skips: header, text and checksum.
+_TRAILER = struct.Struct("<8s244sI")
+_TRAILER_HEADER = struct.pack("<II", 0x184D2A50, _TRAILER.size - 8)
 
 Read = Callable[[int], bytes]
 
@@ -43,6 +47,8 @@ class BackupInfo:
         history: Checksum of all entries, as in `Checksums.history`.
         state: Checksum of the state, as in `Checksums.state`.
         records: Checksum of the records alone. A restore to the same feature level preserves it.
+        settings: The nodes' own eviction limits, and whether they had a password, as lines of
+            `name=value`. It is empty if a node before version 0.9.0 provided the data.
     """
 
     cluster: str
@@ -55,9 +61,10 @@ class BackupInfo:
     history: str
     state: str
     records: str
+    settings: str = ""
 
 
-def backup_info(summary: _core.backup.Summary) -> BackupInfo:
+def backup_info(summary: _core.backup.Summary, settings: str) -> BackupInfo:
     """Converts a native summary."""
     return BackupInfo(
         cluster=summary.cluster_id.hex(),
@@ -70,7 +77,25 @@ def backup_info(summary: _core.backup.Summary) -> BackupInfo:
         history=summary.history.hex(),
         state=summary.state.hex(),
         records=summary.records.hex(),
+        settings=settings,
     )
+
+
+def encode_trailer(settings: str) -> bytes:
+    """Returns the end of a backup file that records `settings`."""
+    text = settings.encode()
+    return _TRAILER.pack(_TRAILER_HEADER, text, zlib.crc32(text)) if text else b""
+
+
+def _decode_trailer(tail: bytes) -> str:
+    header, text, checksum = _TRAILER.unpack(tail.rjust(_TRAILER.size))
+    text = text.rstrip(b"\0")
+    is_intact = bool(text) and zlib.crc32(text) == checksum
+    if is_intact and header == _TRAILER_HEADER:
+        return str(text.decode())
+    if is_intact or _TRAILER_HEADER in tail:
+        raise Corruption("the file is truncated, or its settings are corrupt")
+    return ""
 
 
 def unix_millis(time: datetime) -> int:
@@ -86,12 +111,20 @@ def verify(read: Read, sink: Callable[[bytes], object] = lambda data: None) -> B
         StorageError: A newer version wrote the backup.
     """
     check = _core.backup.Check()
-    for data in decompress(read):
+    tail = b""
+
+    def read_with_tail(size: int) -> bytes:
+        nonlocal tail
+        data = read(size)
+        tail = (tail + data[-_TRAILER.size :])[-_TRAILER.size :]
+        return data
+
+    for data in decompress(read_with_tail):
         check.feed(data)
         sink(data)
     if not check.complete:
         raise Corruption("the file is truncated")
-    return backup_info(check.finish())
+    return backup_info(check.finish(), _decode_trailer(tail))
 
 
 def read_cluster(read: Read) -> str:
@@ -122,6 +155,7 @@ def restore(
     """
     with new_directory(data_dir, node, min_revision) as directory:
         info = verify(read, directory.feed)
+        directory.keep_settings(info.settings)
         if resume_ttls:
             directory.resume_ttls(unix_millis(info.time))
         directory.finish()

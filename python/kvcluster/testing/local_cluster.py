@@ -267,10 +267,12 @@ class LocalCluster(LocalNodes):
             peers = {other: self._peer_addresses[other] for other in self.ids if other != node}
             self._plan(node, self._node_flags.get(node, {}), peers)
         if self._backup is not None:
+            from kvcluster.admin.migration.redis_files import NEEDS_PASSWORD
             from kvcluster.native.backup import restore  # Requires the native module.
 
             with Path(self._backup).open("rb") as file:
                 restore(file.read, self.data_dir(1))
+            (self.data_dir(1) / NEEDS_PASSWORD).unlink(missing_ok=True)  # As in `kvcluster up`.
 
     def _reserve_ports(self, ids: Iterable[int]) -> None:
         for node in ids:

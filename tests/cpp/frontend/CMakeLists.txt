@@ -6,6 +6,7 @@ kv_test(frontend
     acl/users_test.cpp
     admin/cluster_commands_test.cpp
     admin/config_commands_test.cpp
+    admin/eviction_arguments_test.cpp
     admin/server_commands_test.cpp
     admin/topology_test.cpp
     blocking/blocked_clients_test.cpp

@@ -16,7 +16,7 @@ class FakeClients final : public Clients {
   }
   bool wants_reply(std::uint64_t /*request*/, bool /*is_optional*/) const override { return true; }
   std::optional<kv::QuotaSettings> quota_of(NodeId /*member*/) const override { return {}; }
-  bool is_quota_changing() const override { return false; }
+  bool is_bound(BytesView /*name*/) const override { return false; }
   bool has_tracking_clients() const override { return false; }
   bool has_unread_replies(std::uint64_t /*connection*/) const override { return false; }
   replica::ClientWait client_wait(std::uint64_t /*connection*/) const override {

@@ -310,7 +310,7 @@ TEST_F(RareFaultTest, TtlsOfMalformedBackupAreNotResumed) {
   ASSERT_TRUE(restored->resume_ttls(1000) && restored->finish());
   restored.reset();
   ASSERT_TRUE(first().start());
-  EXPECT_THAT(error_of(write_genesis_after_backup({}, "?", store(), stuck_ports())),
+  EXPECT_THAT(error_of(write_genesis_after_backup({}, "?", {}, store(), stuck_ports())),
               HasSubstr("state format"));
 }
 

@@ -1,9 +1,11 @@
 #include <gtest/gtest.h>
 
 #include <cstdint>
+#include <set>
 #include <string>
 #include <utility>
 
+#include "kv/commands/generic/config_command.hpp"
 #include "kv/state/keyspace.hpp"
 #include "replica/replica_cluster.hpp"
 
@@ -17,10 +19,14 @@ constexpr std::uint64_t kLarge = 300'000;
 class AgreedQuotaTest : public testing::Test {
  protected:
   AgreedQuotaTest() {
-    cluster.configure = [](Options& options) {
-      options.max_data_bytes = kSmall;
-      options.eviction.policy = "allkeys-lru";
+    cluster.configure = [this](Options& options) {
+      options.max_data_bytes = own.max_data_bytes;
+      options.eviction = own.eviction;
+      options.is_bound = [this](BytesView name) { return bound.contains(name); };
     };
+    restart();
+  }
+  void restart() {
     for (std::uint64_t id = 1; id <= 3; ++id) {
       cluster.crash(id);
       cluster.start(id);
@@ -40,9 +46,20 @@ class AgreedQuotaTest : public testing::Test {
     }
     return refused;
   }
+  // Gives all members `settings`, and stores a value that evicts more.
+  int fill_with_bound(const kv::QuotaSettings& settings, BytesView name, BytesView stored) {
+    own = settings;
+    bound = {name};
+    restart();
+    const Bytes request = kv::encode_settings(std::array{name, stored}).value();
+    cluster.submit_encoded(leader, request, RequestBatch::Mode::kWrite);
+    return fill(own, own);
+  }
   std::uint64_t size() { return cluster.state(leader).keyspace().sizes().total(); }
   std::uint64_t evicted() { return cluster.state(leader).counters().evicted; }
 
+  kv::QuotaSettings own{kSmall, {"allkeys-lru"}};
+  std::set<BytesView> bound;
   ReplicaCluster cluster{3};
   std::uint64_t leader = 0;
 };
@@ -70,6 +87,22 @@ TEST_F(AgreedQuotaTest, QuotaAndPolicyComeFromTheSameMembers) {
 
 TEST_F(AgreedQuotaTest, KeysThatTheMajorityExcludesAreKept) {
   EXPECT_GT(fill({kSmall, {"volatile-lru"}}, {kSmall, {"allkeys-lru", "1"}}), 0);
+  EXPECT_EQ(evicted(), 0U);
+}
+
+TEST_F(AgreedQuotaTest, ArgumentBoundsTheStoredQuota) {
+  EXPECT_EQ(fill_with_bound({kLarge, {"allkeys-lru"}}, "max-data-bytes", "100000"), 0);
+  EXPECT_LE(size(), kLarge);
+  EXPECT_GT(size(), kLarge * 9 / 10);
+}
+
+TEST_F(AgreedQuotaTest, ArgumentBoundsTheStoredPolicyAndKeepsTheQuota) {
+  EXPECT_GT(fill_with_bound({kSmall, {"volatile-lru"}}, "maxmemory-policy", "allkeys-lru"), 0);
+  EXPECT_EQ(evicted(), 0U);
+}
+
+TEST_F(AgreedQuotaTest, ArgumentBoundsTheStoredDatabases) {
+  EXPECT_GT(fill_with_bound({kSmall, {"allkeys-lru", "1,2"}}, "eviction-databases", "0,1"), 0);
   EXPECT_EQ(evicted(), 0U);
 }
 

@@ -130,12 +130,6 @@ def test_one_setting_turns_all_automatic_dumps_off(machine: Machine, options: st
     assert (machine.directory / "dump.rdb").exists()
 
 
-def test_settings_that_keep_nothing_in_redis_keep_the_data(machine: Machine) -> None:
-    for expected in ("1", "2"):
-        assert on_node(machine, "--save '' --appendonly no", "incr n") == expected
-    assert "KVSTORE_DUMP_INTERVAL_MS=never" in machine.log()
-
-
 def test_run_without_appendonly_leaves_no_stale_link(machine: Machine) -> None:
     on_node(machine, AOF, "incr n")
     on_node(machine, "", "incr n")

@@ -143,6 +143,26 @@ def test_swap_that_would_evict_stops_with_working_advice(
     assert info(machine, "data_bytes") < 0.9 * info(machine, "maxmemory")
 
 
+@pytest.mark.parametrize("is_full", [False, True])
+def test_smaller_volume_evicts_only_from_a_full_cache(machine: Machine, is_full: bool) -> None:
+    def resize(size: str) -> None:
+        remount = "mount", "--options-mode=ignore", "-o", f"remount,size={size}m"
+        assert machine.run(*remount, "volume") == ""
+
+    mount(machine, "512m")
+    cache = f"{CACHE} --maxmemory {5 if is_full else 20}mb"
+    on_node(machine, cache, FILL)
+    resize("170")
+    if is_full:
+        machine.start(cache)
+        machine.wait_for(lambda: info(machine, "data_bytes") < 3 * MIB, "the eviction")
+        return
+    for _ in range(2):
+        assert machine.spawn([*COMMAND, *cache.split()]).wait(HANG_SECONDS) == 3
+    resize(re.findall(r"use a volume of (\d+) MiB", machine.log())[-1])
+    assert on_node(machine, cache, "dbsize") == "2000"
+
+
 def test_quota_in_a_variable_stops_the_swap_too(machine: Machine) -> None:
     on_redis(machine, "", FILL)
     refuse(machine, "", KVSTORE_MAX_DATA_BYTES="4MiB", KVSTORE_MAXMEMORY_POLICY="allkeys-lfu")

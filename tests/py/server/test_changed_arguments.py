@@ -15,9 +15,6 @@ def restart(cluster, node, options):
     cluster.stop(node)
     cluster.restart(node, options=options)
     cluster.wait_for_convergence()
-    record = cluster.data_dir(node) / "ARGUMENTS"
-    wanted = [f"{name}={value}" for name, value in options.items() if name in CACHE]
-    cluster.wait_for(lambda: set(wanted) <= set(record.read_text().split()), what="the record")
 
 
 def fill(client, keys=3000):
@@ -39,59 +36,29 @@ def store(cluster, *pairs):
         client.config_set(*pairs)
 
 
-def test_changed_argument_that_evicts_less_ends_the_stored_value(start_cluster):
-    cluster = start_cluster(nodes=1, faults=False)
-    store(cluster, "maxmemory", SMALL, "maxmemory-policy", "allkeys-lru")
-    restart(cluster, 1, {})
-    assert settings(cluster, 1) == (SMALL, "allkeys-lru")
-
+def test_argument_that_evicts_less_ends_the_stored_value_at_every_start(start_cluster):
     jobs = {"max-data-bytes": str(LARGE), "maxmemory-policy": "noeviction"}
-    cluster.stop(1)
-    cluster.restart(1, options=jobs)
+    cluster = start_cluster(nodes=1, faults=False, options=jobs)
+    store(cluster, "maxmemory", SMALL, "maxmemory-policy", "allkeys-lru")
+    cluster.restart(1)
     cluster.wait_for_leader()
     with cluster.node_client(1) as client:
         assert fill(client) == 3000
-    restart(cluster, 1, jobs)
-    assert settings(cluster, 1) == (LARGE, "noeviction")
-
-    store(cluster, "maxmemory", 8 * SMALL)
-    restart(cluster, 1, jobs)
-    assert settings(cluster, 1) == (8 * SMALL, "noeviction")
-
-
-def test_stored_value_stays_if_the_argument_evicts_more(start_cluster):
-    cluster = start_cluster(nodes=1, faults=False)
-    store(cluster, "maxmemory", LARGE, "maxmemory-policy", "volatile-lru")
-    restart(cluster, 1, CACHE)
-    assert settings(cluster, 1) == (LARGE, "volatile-lru")
-
-
-def test_removed_argument_keeps_the_stored_value(tmp_path):
-    with LocalCluster(nodes=1, faults=False, directory=tmp_path, options=CACHE) as cluster:
-        store(cluster, "maxmemory", 4 * SMALL, "maxmemory-policy", "allkeys-lfu")
-    with LocalCluster(nodes=1, faults=False, directory=tmp_path) as cluster:
-        record = cluster.data_dir(1) / "ARGUMENTS"
-        cluster.wait_for(lambda: "lru" not in record.read_text(), what="the record")
-        assert settings(cluster, 1) == (4 * SMALL, "allkeys-lfu")
-
-
-def test_start_without_a_record_changes_nothing(start_cluster):
-    cluster = start_cluster(nodes=1, faults=False)
-    store(cluster, "maxmemory", SMALL)
-    (cluster.data_dir(1) / "ARGUMENTS").unlink()
-    restart(cluster, 1, {"max-data-bytes": str(LARGE)})
-    assert settings(cluster, 1) == (SMALL, "noeviction")
+    cluster.wait_for(lambda: settings(cluster, 1) == (LARGE, "noeviction"), what="the arguments")
 
 
 def test_stored_value_stays_while_a_member_would_evict_more(start_cluster):
     cluster = start_cluster(faults=False, options=CACHE)
-    store(cluster, "maxmemory", 8 * SMALL)
+    store(cluster, "maxmemory", 2 * SMALL)
     larger = CACHE | {"max-data-bytes": str(LARGE)}
-    restart(cluster, 1, larger)
-    assert settings(cluster, 2) == (8 * SMALL, "allkeys-lru")
+    restart(cluster, 1, larger | {"priority": 9})
+    cluster.wait_for(lambda: cluster.wait_for_leader() == 1, what="the large leader")
+    with cluster.node_client(1) as client:
+        assert fill(client) == 3000
+    assert settings(cluster, 2) == (2 * SMALL, "allkeys-lru")
     for node in (2, 3):
         restart(cluster, node, larger)
-    assert settings(cluster, 2) == (LARGE, "allkeys-lru")
+    cluster.wait_for(lambda: settings(cluster, 2) == (LARGE, "allkeys-lru"), what="the argument")
 
 
 def test_leader_with_a_smaller_quota_evicts_nothing(start_cluster):

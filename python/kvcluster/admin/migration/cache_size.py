@@ -22,6 +22,11 @@ def space_mib(maxmemory: int) -> int:
     return RESERVED_BYTES // MIB + DISK_BYTES_PER_DATA_BYTE * math.ceil(maxmemory / MIB)
 
 
+def volume_mib(maxmemory: int, file_bytes: int = 0) -> int:
+    """A file system keeps up to an eighth of a volume for itself."""
+    return (space_mib(maxmemory) + file_bytes // MIB + 1) * 8 // 7
+
+
 def maxmemory_mib(data_bytes: int) -> int:
     """Returns a maxmemory that keeps all keys."""
     return math.ceil(data_bytes * _GROWTH / MIB)

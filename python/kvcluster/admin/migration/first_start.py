@@ -20,7 +20,15 @@ from pathlib import Path
 
 from kvcluster.admin.migration import cache_size, handover
 from kvcluster.admin.migration.handover import Log
-from kvcluster.admin.migration.redis_files import RedisFiles, files_in, sync
+from kvcluster.admin.migration.redis_files import (
+    OWN_DUMPS,
+    TEMPORARY_MARK,
+    RedisFiles,
+    dump_line,
+    files_in,
+    replace_file,
+    sync,
+)
 from kvcluster.admin.migration.start_plan import (
     Facts,
     LoadFailed,
@@ -49,8 +57,13 @@ def load_redis_files(files: RedisFiles, options: StartOptions, log: Log) -> Path
     """
     directory, data_dir = files.directory, files.data_dir
     unfinished = handover.scratch_path(data_dir), handover.restored_path(data_dir)
-    busy = LoadFailed(f"another process is loading {directory}. Wait, or stop it. {_RECREATE}")
+    busy = _busy(directory)
     try:
+        if options.keeps_nothing:  # As in Redis, the files stay, and only the dump counts.
+            if files.dump and files.dump.is_file():
+                with handover.locked(directory, busy):
+                    _commit_load(files.dump, files, options, log)
+            return None
         if files.dump and files.is_own(files.dump):
             log("info", f"Not loading {files.dump}, because this node wrote it from {data_dir}")
         has_work = files.foreign() or any(
@@ -77,6 +90,25 @@ def load_redis_files(files: RedisFiles, options: StartOptions, log: Log) -> Path
             f"cannot load Redis's files: {error.filename or directory}: {error.strerror}. Nothing "
             f"was deleted. User {os.geteuid()} must be able to read the files and write {directory}"
         ) from error
+
+
+def delete_temporary_data(data_dir: Path) -> None:
+    """Deletes what a killed node without persistence has left. Raises `LoadFailed`."""
+    with handover.locked(data_dir.parent, _busy(data_dir.parent)):
+        handover.clean_up(data_dir)  # A restore that is complete must not look like a new node.
+        if not (data_dir / TEMPORARY_MARK).exists():
+            return
+        from kvcluster import _core
+        from kvcluster.errors import KvError
+
+        try:
+            _core.backup.delete_if_temporary(str(data_dir))
+        except KvError as error:
+            raise LoadFailed(str(error)) from error
+
+
+def _busy(directory: Path) -> LoadFailed:
+    return LoadFailed(f"another process is loading {directory}. Wait, or stop it. {_RECREATE}")
 
 
 def _observe(files: RedisFiles, options: StartOptions, found: list[Path]) -> Facts:
@@ -125,7 +157,7 @@ def _commit_load(source: Path, files: RedisFiles, options: StartOptions, log: Lo
     with _stoppable(scratch, log), ExitStack() as cleanup:
         cleanup.callback(shutil.rmtree, scratch, ignore_errors=True)
         loaded = _load(source, scratch, files, options, log)
-        if not options.in_cluster:
+        if not options.in_cluster and not options.keeps_nothing:
             handover.write_load_time(loaded, versions)
         if _versions(files) != versions:
             raise LoadFailed(
@@ -136,7 +168,13 @@ def _commit_load(source: Path, files: RedisFiles, options: StartOptions, log: Lo
             aside = handover.unused_path(files.directory, "replaced")
             aside.mkdir(0o700, exist_ok=True)
             files.data_dir.rename(aside / files.data_dir.name)
-        handover.write_record(loaded, handover.unused_path(files.directory, "imported"), versions)
+        if options.keeps_nothing:
+            replace_file(loaded / TEMPORARY_MARK, (loaded / "identity").read_bytes())
+            replace_file(loaded / OWN_DUMPS, dump_line(source))  # SAVE replaces it.
+        else:
+            handover.write_record(
+                loaded, handover.unused_path(files.directory, "imported"), versions
+            )
         loaded.rename(files.data_dir)
         sync(files.data_dir.parent)
 
@@ -169,6 +207,25 @@ def _prepare_link(files: RedisFiles, log: Log, *, appendonly: bool | None) -> Pa
 
 def _written_at(files: Iterable[Path]) -> float:
     return max(file.stat().st_mtime for file in files)
+
+
+def read_cache_size(data_dir: Path) -> int:
+    """Returns the size of the data that the node's arguments may evict from, or 0 if unknown."""
+    if not (data_dir / "identity").exists() or (data_dir / handover.RESTORED_SIZE).exists():
+        return 0  # `check_size` covers Redis's files.
+    from kvcluster import _core
+    from kvcluster.admin.safe_path import check_no_links
+    from kvcluster.errors import KvError
+
+    try:
+        check_no_links(data_dir.resolve())
+        state = _core.backup.Directory(str(data_dir))
+        state.apply_log()
+    except (KvError, PermissionError):  # kvstore reports or repairs what is wrong.
+        return 0
+    stored = state.settings
+    is_decided = stored.get("max-data-bytes") or stored.get("maxmemory-policy") == "noeviction"
+    return 0 if is_decided else state.data_bytes
 
 
 def _own_data(data_dir: Path, *, in_cluster: bool) -> OwnData | None:
@@ -223,7 +280,8 @@ def _load(source: Path, scratch: Path, files: RedisFiles, options: StartOptions,
     # A dump beside an append-only file may be newer than its base.
     found = (file for path in files.foreign() for file in files.files_at(path))
     used_memory = cache_size.read_used_memory(file for file in found if os.access(file, os.R_OK))
-    check_size(options, loaded.data_bytes, used_memory, _file_bytes(files))
+    if used_memory or not options.keeps_nothing:  # A full cache must restart on its own dump.
+        check_size(options, loaded.data_bytes, used_memory, _file_bytes(files))
     log("info", f"Loaded {format_count(loaded.keys, 'key')} in {time.monotonic() - started:.1f} s")
     if 0 < options.quota < loaded.data_bytes:
         log(

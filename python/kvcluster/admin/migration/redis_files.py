@@ -14,7 +14,8 @@ from dataclasses import dataclass
 from pathlib import Path
 
 DATA_DIRECTORY = "kvcluster"
-OWN_DUMPS = "dumps"  # See docs/internals/format.md.
+# Files in the data directory. See docs/internals/format.md.
+OWN_DUMPS, NEEDS_PASSWORD, TEMPORARY_MARK = "dumps", "NEEDS_PASSWORD", "TEMPORARY"
 LINK_NAME = "written-when-kvcluster-stops.rdb"  # Redis logs this name when it refuses to start.
 MANIFEST = f"file {LINK_NAME} seq 1 type b\n".encode()
 # Redis 6 reads neither the manifest nor the dump, and would start empty without its own file.

@@ -38,6 +38,7 @@ class StartOptions:
     node: int = 1
     in_cluster: bool = False  # Whether the node has peers or joins a cluster.
     joins: bool = False  # Whether the node never forms a cluster. It cannot load files then.
+    keeps_nothing: bool = False  # Whether every start loads the dump into a new directory.
 
 
 class OwnData(NamedTuple):
@@ -113,8 +114,7 @@ def check_size(options: StartOptions, data_bytes: int, used_memory: int, file_by
     if not evicts or cache_size.was_full(used_memory, options.maxmemory):
         return
     needed = cache_size.maxmemory_mib(data_bytes)
-    # A file system keeps up to an eighth of a volume for itself.
-    volume = (cache_size.space_mib(needed * MIB) + file_bytes // MIB + 1) * 8 // 7
+    volume = cache_size.volume_mib(needed * MIB, file_bytes)
     limit = (
         "maxmemory is" if options.quota == options.maxmemory else "the volume limits maxmemory to"
     )

@@ -13,11 +13,16 @@ from pathlib import Path
 
 import kvcluster
 from kvcluster.admin.migration.first_start import load_redis_files
-from kvcluster.admin.migration.redis_files import DATA_DIRECTORY, RedisFiles, is_own_dump
+from kvcluster.admin.migration.redis_files import (
+    DATA_DIRECTORY,
+    NEEDS_PASSWORD,
+    RedisFiles,
+    is_own_dump,
+)
 from kvcluster.admin.migration.start_plan import LoadFailed, StartOptions
 from kvcluster.cli.escaping import printable
 from kvcluster.cli.memory_file import memory_file
-from kvcluster.cli.redis_server import addresses, variables, volume
+from kvcluster.cli.redis_server import addresses, persistence, variables, volume
 from kvcluster.cli.redis_server.container import in_image, node_id
 from kvcluster.cli.redis_server.listeners import (
     command_socket_flags,
@@ -87,13 +92,6 @@ def _start(arguments: Sequence[str]) -> None:
     values, ignored = interpret(_read_directives(arguments))
     if ignored:
         _log("info", f"ignoring these Redis settings: {', '.join(ignored)}")
-    is_persistent = values.get("save") != "" or values.get("appendonly") == "yes"
-    if not is_persistent:
-        _warn(
-            "these settings turn Redis's persistence off, but this node writes all data to disk "
-            "and keeps it across restarts. Deleted values stay in its files for a while. To turn "
-            "off only the dumps, set KVSTORE_DUMP_INTERVAL_MS=never instead"
-        )
     if _variable("DATA_DIR"):
         _log("warn", "ignoring KVSTORE_DATA_DIR. Set the directory with --dir")
     if os.environ.pop("KVSTORE_DUMP_FILE", ""):
@@ -125,14 +123,15 @@ def _start(arguments: Sequence[str]) -> None:
             f"run: chown -R {os.geteuid()} {directory}"
         )
     os.umask(0o077)
+    keeps_nothing = persistence.start_empty(values, data_dir, _warn, has_peers=_has_peers())
     _check_variables(values, flags, data_dir)
     # Any other dump is moved aside and keeps its space.
     reusable = [*temporary, dump.name] if is_own_dump(dump, data_dir) else temporary
     policy = values.get("maxmemory-policy") or _variable("MAXMEMORY_POLICY").lower() or "noeviction"
     quota = maxmemory = _maxmemory(values, program)
     if policy != "noeviction" and ("maxmemory" in values or not maxmemory):
-        usable = volume.usable_bytes(data_dir, [directory / name for name in reusable])
-        if quota := volume.fit_quota(maxmemory, usable, directory, _warn):
+        quota = volume.fit_quota(maxmemory, data_dir, reusable, _warn)
+        if quota:
             flags["max-data-bytes"] = str(quota)
     paths = RedisFiles(
         directory,
@@ -143,7 +142,7 @@ def _start(arguments: Sequence[str]) -> None:
     )
     options = StartOptions(
         appendonly=values["appendonly"] == "yes" if "appendonly" in values else None,
-        dumps=is_persistent and not _never_dumps(),
+        dumps=not persistence.is_off(values) and not _never_dumps(),
         aof_load_truncated=values.get("aof-load-truncated") != "no",
         maxmemory=maxmemory,
         quota=quota,
@@ -151,14 +150,18 @@ def _start(arguments: Sequence[str]) -> None:
         node=node_id() or 1,
         in_cluster=_has_peers(),
         joins=bool(_variable("JOIN")),
+        keeps_nothing=keeps_nothing,
     )
     link = load_redis_files(paths, options, _log)
+    _check_restored_password(values, data_dir)
 
     flags |= {"data-dir": str(data_dir)} | _secret_flags(values.get("requirepass"), flags["host"])
     if files["dbfilename"]:
         flags["dump-file"] = str(dump)
         if not _variable("DUMP_AT_STOP"):
             flags["dump-at-stop"] = "yes"
+    if keeps_nothing:
+        flags["delete-at-stop"] = "yes"
     if link:
         flags["dump-link"] = str(link)
     flags["ready-message"] = "* Ready to accept connections"  # Test helpers wait for Redis's line.
@@ -271,6 +274,17 @@ def _secret_flags(password: str | None, host: str) -> dict[str, str]:
         # On loopback, kvstore would admit peers without a secret. A random secret excludes them.
         flags["peer-secret-file"] = memory_file(os.urandom(32).hex())
     return flags
+
+
+def _check_restored_password(values: dict[str, str], data_dir: Path) -> None:
+    """kvstore cannot check this, because it gets --allow-no-password by default."""
+    is_decided = "requirepass" in values or _variable("REQUIREPASS_FILE")
+    if not is_decided and (data_dir / NEEDS_PASSWORD).exists():
+        raise ValueError(
+            f"the data in {data_dir} was restored from a node that had a password, but this node "
+            "has none. Pass it with --requirepass. To serve the data to anybody, pass "
+            "--requirepass '' for the first start"
+        )
 
 
 def _flag_words(flag: str, value: str) -> list[str]:
