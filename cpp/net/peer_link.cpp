@@ -251,14 +251,11 @@ void PeerLink::Impl::process_greeting(std::size_t size) {
   if (!*greeting) return read();
   if ((*greeting)->size != input_size) return on_lost("the peer sent unexpected data");
   if (const auto* refusal = std::get_if<wire::Refusal>(&(*greeting)->content)) {
-    if (refusal->code == wire::RefusalCode::kTryAgain) {
-      return on_refused({ErrorCode::kBusy, refusal->message});
-    }
-    if (refusal->code == wire::RefusalCode::kSuperseded)
-      return on_refused({ErrorCode::kSuperseded, refusal->message});
-    const bool removed = refusal->code == wire::RefusalCode::kRemoved;
-    return on_refused(
-        {removed ? ErrorCode::kNotFound : ErrorCode::kWrongIdentity, refusal->message});
+    ErrorCode code = ErrorCode::kWrongIdentity;
+    if (refusal->code == wire::RefusalCode::kTryAgain) code = ErrorCode::kBusy;
+    if (refusal->code == wire::RefusalCode::kRemoved) code = ErrorCode::kNotFound;
+    if (refusal->code == wire::RefusalCode::kSuperseded) code = ErrorCode::kSuperseded;
+    return on_refused({code, refusal->message});
   }
   const auto& peer_hello = std::get<replica::Hello>((*greeting)->content);
   if (peer_hello.from != options.peer || peer_hello.to != self) {

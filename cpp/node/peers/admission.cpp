@@ -93,6 +93,16 @@ Status check_not_removed(const LocalMember& local, NodeId peer) {
               fmt::format("node {} was removed from the cluster", peer.value()));
 }
 
+Status check_not_fenced(const LocalMember& local) {
+  if (!local.fenced_by()) return {};
+  return fail(ErrorCode::kWrongIdentity,
+              fmt::format("node {} has {}", local.id().value(),
+                          local.is_alone() ? "formed a second cluster and stopped serving. Start "
+                                             "it with --join and an empty data directory"
+                                           : "stopped serving, because 'kvcluster recover' has "
+                                             "replaced its cluster"));
+}
+
 bool claims_membership(const LocalMember& local, const replica::Hello& hello) {
   return hello.to == local.id() && hello.from != local.id() &&
          hello.cluster_id == local.cluster_id() && hello.bound;

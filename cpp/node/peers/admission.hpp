@@ -19,6 +19,8 @@ namespace kvcluster::node {
 [[nodiscard]] Status check_level(const LocalMember& local, const replica::Hello& hello);
 // Errors: kNotFound if this node is the leader and the peer is not in the committed configuration.
 [[nodiscard]] Status check_not_removed(const LocalMember& local, NodeId peer);
+// Errors: kWrongIdentity if this node is fenced. It need not have a replica.
+[[nodiscard]] Status check_not_fenced(const LocalMember& local);
 // Whether the peer claims to be a member. It may be in a configuration that this node has not seen
 // yet.
 [[nodiscard]] bool claims_membership(const LocalMember& local, const replica::Hello& hello);

@@ -55,16 +55,6 @@ Status refuse_if_unused(const LocalMember& local, const replica::Hello& hello) {
                           local.id().value()));
 }
 
-Status check_not_fenced(const LocalMember& local) {
-  if (!local.fenced_by()) return {};
-  return fail(ErrorCode::kWrongIdentity,
-              fmt::format("node {} has {}", local.id().value(),
-                          local.is_alone() ? "formed a second cluster and stopped serving. Start "
-                                             "it with --join and an empty data directory"
-                                           : "stopped serving, because 'kvcluster recover' has "
-                                             "replaced its cluster"));
-}
-
 // Whether the sender has neither a cluster nor a backup.
 bool is_empty(const replica::Hello& hello) {
   return hello.cluster_id == replica::kNoCluster && hello.log_end == Index{};
