@@ -82,11 +82,11 @@ void NodeLink::on_check(bool is_answered, Instant now) {
 }
 
 // A reset also discards what the kernel has not sent.
-void NodeLink::close(BytesView refusal) {
+void NodeLink::close() {
   if (std::exchange(is_closed_, true)) return;
   if (!side_.tls_error().empty()) tls_->verify_again();
   side_.reset();
-  if (is_connected_) reset_channels(refusal);
+  if (is_connected_) reset_channels(refusal_.text());
 }
 
 void NodeLink::flush() {
@@ -100,14 +100,12 @@ void NodeLink::flush() {
   watch();
 }
 
-// A node refuses a connection with an error, as at its limit on clients.
 void NodeLink::read() {
   do {
     const BytesView bytes = side_.receive();
     if (side_.has_input_ended()) return close();
     if (bytes.empty()) return;
-    if (!std::exchange(has_input_, true) && bytes.starts_with('-')) return close(bytes);
-    if (!receive(bytes)) return close();
+    if (refusal_.take(bytes) ? refusal_.is_complete() : !receive(bytes)) return close();
   } while (side_.has_buffered_input());
 }
 

@@ -16,6 +16,7 @@
 #include "kvproxy/node_tls.hpp"
 #include "kvproxy/relay_side.hpp"
 #include "net/flush_queue.hpp"
+#include "proxy/stream.hpp"
 #include "wire/link.hpp"
 
 namespace kvcluster::kvproxy {
@@ -51,18 +52,18 @@ class NodeLink final : public wire::Link,
   void flush() override;
   void finish_connecting(const std::error_code& error);
   void read();
-  void close(BytesView refusal = {});
+  void close();
   void watch();
 
   RelaySide side_;
   NodeTls* const tls_;
   const Instant opened_at_ = monotonic_now();
   std::vector<OnConnected> waiting_;
+  proxy::Refusal refusal_;
   std::optional<Instant> echo_due_at_;
   bool may_be_stalled_ = false;
   bool has_socket_ = false;  // TCP has connected
   bool is_connected_ = false;
-  bool has_input_ = false;
   bool was_unused_ = false;
   bool is_closed_ = false;
 };

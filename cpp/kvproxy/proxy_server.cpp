@@ -4,11 +4,9 @@
 #include <sys/resource.h>
 
 #include <algorithm>
-#include <array>
 #include <asio/signal_set.hpp>
 #include <chrono>
 #include <csignal>
-#include <cstdio>
 #include <ctime>
 #include <random>
 #include <utility>
@@ -25,6 +23,10 @@ using proxy::NodeIndex;
 constexpr Duration kRefusalLogInterval = std::chrono::seconds(10);
 constexpr int kMaxEventsPerFlush = 256;  // The input of these events shares one write to the node.
 constexpr int kBacklog = 65535;          // The kernel lowers it to net.core.somaxconn.
+// After SIGUSR1, the proxy serves until it has had no client for a while. The limit is that of the
+// Helm chart, and exceeds the 30 seconds in which workers commonly have to stop.
+constexpr Duration kLingerIdleTime = std::chrono::seconds(3);
+constexpr Duration kMaxLingerTime = std::chrono::seconds(35);
 
 Bytes random_id() {
   std::random_device device;
@@ -59,17 +61,6 @@ std::unexpected<Error> listen_failure(Error error, std::string_view flag) {
 
 }  // namespace
 
-void log_line(std::string_view message) {
-  timespec now{};
-  ::clock_gettime(CLOCK_REALTIME, &now);
-  std::tm utc{};
-  std::array<char, 32> time{};
-  (void)std::strftime(time.data(), time.size(), "%FT%T", ::gmtime_r(&now.tv_sec, &utc));
-  const std::string line =
-      fmt::format("{}.{:03}Z {}\n", time.data(), now.tv_nsec / 1'000'000, message);
-  (void)std::fputs(line.c_str(), stderr);  // A closed log must not stop the proxy.
-}
-
 ProxyServer::ProxyServer(ProxyOptions options, ProxyTls& tls)
     : options_(std::move(options)),
       tls_(tls),
@@ -78,7 +69,12 @@ ProxyServer::ProxyServer(ProxyOptions options, ProxyTls& tls)
 Status ProxyServer::run() {
   // Process 1 of a container ignores a signal that has no handler.
   asio::signal_set signals(io_, SIGTERM, SIGINT);
-  signals.async_wait([this](const std::error_code&, int) { io_.stop(); });
+  signals.async_wait([this](const std::error_code&, int) { stop(); });
+  asio::signal_set linger_signal(io_, SIGUSR1);
+  linger_signal.async_wait([this](const std::error_code&, int) {
+    log_line("serving until the clients have left");
+    lingers_until_ = monotonic_now() + kMaxLingerTime;
+  });
   counts_.limit = fit_file_limit(options_);
   KV_TRY(listen());
   for (NodeIndex node = 0; node < chooser_.size(); ++node) {
@@ -103,10 +99,44 @@ Status ProxyServer::run() {
   tick();
   while (io_.run_one() > 0) {
     for (int events = 1; events < kMaxEventsPerFlush && io_.poll_one() > 0;) ++events;
+    fit_memory();
     flush_queue_.flush();
   }
-  log_line("stopping");
   return {};
+}
+
+void ProxyServer::stop() {
+  if (proxy_.is_stopping()) return;
+  log_line("stopping");
+  proxy_.stop(monotonic_now());
+  for (const SharedLink& each : links_) each.link->announce_stop();
+}
+
+void ProxyServer::wake_soon() {
+  if (std::exchange(is_wake_due_, true)) return;
+  wake_timer_.expires_after(proxy::kWakeDelay);
+  wake_timer_.async_wait([this](const std::error_code&) { on_wake(); });
+}
+
+void ProxyServer::on_wake() {
+  is_wake_due_ = false;
+  const Instant now = monotonic_now();
+  proxy_.on_wake(now);
+  if (proxy_.accepts_clients(now)) return;
+  listener_->close();
+  const bool is_done = relays_.empty() && std::ranges::all_of(closing_, &Relay::has_delivered);
+  if (is_done || proxy_.is_stop_overdue(now)) io_.stop();
+}
+
+// Backpressure limits each connection, but thousands of stalled ones add up.
+void ProxyServer::fit_memory() {
+  if (!proxy_.is_out_of_memory()) return;
+  std::vector<std::pair<std::size_t, std::shared_ptr<Relay>>> holders;
+  for (const auto& [id, relay] : relays_) holders.emplace_back(relay->memory_bytes(), relay);
+  for (const auto& relay : closing_) holders.emplace_back(relay->memory_bytes(), relay);
+  std::ranges::sort(holders);
+  for (; !holders.empty() && proxy_.is_out_of_memory(); holders.pop_back())
+    holders.back().second->evict();
 }
 
 Status ProxyServer::listen() {
@@ -127,7 +157,10 @@ Status ProxyServer::listen() {
 
 void ProxyServer::tick() {
   for (NodeChecker& checker : checkers_) checker.tick();
-  proxy_.tick(monotonic_now());
+  const Instant now = monotonic_now();
+  proxy_.tick(now);
+  const bool is_unused = relays_.empty() && now - last_close_at_ >= kLingerIdleTime;
+  if (lingers_until_ && (is_unused || now >= *lingers_until_)) stop();
   remove_closed_relays();
   for (const SharedLink& each : links_) each.link->close_if_unused();
   std::erase_if(links_, [](const SharedLink& each) { return each.link->is_closed(); });
@@ -139,7 +172,9 @@ void ProxyServer::tick() {
 // Clients wait in the listen queue until the first checks have ended. After an error, such as a
 // lack of descriptors, they wait until the next tick.
 void ProxyServer::accept() {
-  if (!chooser_.has_started() || std::exchange(is_accepting_, true)) return;
+  if (!chooser_.has_started() || !listener_->acceptor.is_open() ||
+      std::exchange(is_accepting_, true))
+    return;
   listener_->acceptor.async_accept([this](std::error_code error, asio::ip::tcp::socket client) {
     is_accepting_ = false;
     if (error) return;
@@ -163,13 +198,15 @@ void ProxyServer::admit(asio::ip::tcp::socket client) {
   const Instant now = monotonic_now();
   const Instant opened_at = now - net::time_since_sending(client);
   const proxy::ClientId id = ++counts_.accepted;
-  relays_.emplace(id, std::make_shared<Relay>(proxy_, tls_, id, std::move(client)));
+  relays_.emplace(id, std::make_shared<Relay>(proxy_, tls_, id, std::move(client), unsent_bytes_));
   proxy_.on_accepted(id, opened_at, now);
 }
 
 void ProxyServer::connect(proxy::ClientId client, NodeIndex node) {
   relays_.at(client)->connect(checkers_[node].client_endpoint(), checkers_[node].tls(),
                               std::bind_front(&ProxyServer::find_link, this, node));
+  if (!proxy_.is_stopping()) return;
+  for (const SharedLink& each : links_) each.link->announce_stop();  // A link may be new.
 }
 
 std::shared_ptr<NodeLink> ProxyServer::find_link(NodeIndex node,
@@ -190,6 +227,7 @@ std::shared_ptr<NodeLink> ProxyServer::find_link(NodeIndex node,
 }
 
 void ProxyServer::close(proxy::ClientId client) {
+  last_close_at_ = monotonic_now();
   closing_.emplace_back(std::move(relays_.extract(client).mapped()))->close();
 }
 

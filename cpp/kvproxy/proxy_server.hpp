@@ -15,6 +15,7 @@
 #include <vector>
 
 #include "base/result.hpp"
+#include "kvproxy/log_line.hpp"
 #include "kvproxy/node_checker.hpp"
 #include "kvproxy/proxy_options.hpp"
 #include "kvproxy/proxy_tls.hpp"
@@ -27,15 +28,13 @@
 
 namespace kvcluster::kvproxy {
 
-// Writes the time and the message to standard error.
-void log_line(std::string_view message);
-
 class ProxyServer final : private proxy::Ports {
  public:
   // Requires: `tls` is open, and outlives this object.
   ProxyServer(ProxyOptions options, ProxyTls& tls);
 
-  // Serves until SIGTERM or SIGINT. Errors: an address cannot be listened on.
+  // Serves until SIGTERM or SIGINT, and then ends the connections. SIGUSR1 first waits for the
+  // clients to leave. Errors: an address cannot be listened on.
   [[nodiscard]] Status run();
 
  private:
@@ -50,6 +49,9 @@ class ProxyServer final : private proxy::Ports {
 
   [[nodiscard]] Status listen();
   void tick();
+  void stop();
+  void on_wake();
+  void fit_memory();
   void accept();
   void admit(asio::ip::tcp::socket client);
   void remove_closed_relays();
@@ -63,12 +65,15 @@ class ProxyServer final : private proxy::Ports {
   void send_to_node(proxy::ClientId client, BytesView bytes) override {
     relays_.at(client)->send_to_node(bytes);
   }
+  void end_input(proxy::ClientId client) override { relays_.at(client)->end_input(); }
   void send_to_client(proxy::ClientId client, BytesView bytes) override {
     relays_.at(client)->send_to_client(bytes);
   }
   void close(proxy::ClientId client) override;
   bool has_hung_up(proxy::ClientId client) override { return relays_.at(client)->has_hung_up(); }
   void check(proxy::NodeIndex node) override { checkers_[node].check_again(); }
+  void wake_soon() override;
+  [[nodiscard]] std::size_t unsent_bytes() const override { return *unsent_bytes_; }
   void log(std::string_view line) override { log_line(line); }
 
   ProxyOptions options_;
@@ -76,6 +81,8 @@ class ProxyServer final : private proxy::Ports {
   net::FlushQueue flush_queue_;  // outlives the handlers in io_
   asio::io_context io_{1};
   asio::steady_timer tick_timer_{io_};
+  asio::steady_timer wake_timer_{io_};
+  const MemoryShare::Total unsent_bytes_ = std::make_shared<std::size_t>();
   proxy::Proxy proxy_;
   const proxy::NodeChooser& chooser_ = proxy_.chooser();
   std::deque<NodeChecker> checkers_;
@@ -86,7 +93,10 @@ class ProxyServer final : private proxy::Ports {
   std::vector<std::shared_ptr<Relay>> closing_;
   proxy::ConnectionCounts counts_;
   std::optional<Instant> refusal_logged_at_;
+  std::optional<Instant> lingers_until_;  // after SIGUSR1
+  Instant last_close_at_{};
   bool is_accepting_ = false;
+  bool is_wake_due_ = false;
 };
 
 }  // namespace kvcluster::kvproxy

@@ -18,6 +18,8 @@ using std::chrono::seconds;
 constexpr Duration kCloseTimeout = seconds(10);
 constexpr Duration kHandshakeTimeout = seconds(10);
 constexpr char kTlsHandshakeRecord = 0x16;
+// What net::shorten_send_queue() lets the kernel hold. It counts toward a container's limit.
+constexpr std::size_t kSendQueueBytes = std::size_t{128} << 10U;
 
 }  // namespace
 
@@ -35,20 +37,23 @@ class Relay::Channel final : public wire::Link::Channel {
   void on_end() override {
     const auto relay = relay_.shared_from_this();
     relay->link_->is_closed() ? relay->proxy_.on_link_lost(relay->id_, monotonic_now())
-                              : relay->proxy_.on_node_end(relay->id_, monotonic_now());
+                              : relay->proxy_.on_node_end(relay->id_, monotonic_now(), is_final());
   }
   void on_flushed() override { relay_.watch(); }
   // The node is about to run input that a fault has delayed, and this hang-up would come too late.
   void on_overtaken() override {
     const auto relay = relay_.shared_from_this();
-    if (relay->has_hung_up()) relay->proxy_.on_client_end(relay->id_, /*is_reset=*/true);
+    if (relay->has_hung_up())
+      relay->proxy_.on_client_end(relay->id_, /*is_reset=*/true, monotonic_now());
   }
 
   Relay& relay_;
 };
 
-Relay::Relay(proxy::Proxy& proxy, ProxyTls& tls, proxy::ClientId id, tcp::socket client)
-    : proxy_(proxy), tls_(tls), id_(id), client_(std::move(client)) {
+Relay::Relay(proxy::Proxy& proxy, ProxyTls& tls, proxy::ClientId id, tcp::socket client,
+             MemoryShare::Total unsent)
+    : proxy_(proxy), tls_(tls), id_(id), client_(std::move(client)), unsent_(std::move(unsent)) {
+  net::shorten_send_queue(client_.socket);
   net::enable_keepalive(client_.socket, seconds(30), seconds(10), 6);
 }
 
@@ -88,9 +93,12 @@ void Relay::disconnect() {
   link_.reset();
   ++connections_;
   is_connected_ = awaits_first_byte_ = false;
+  charge();
 }
 
 void Relay::send_to_node(BytesView bytes) { channel_ ? channel_->send(bytes) : node_->send(bytes); }
+
+void Relay::end_input() { channel_ ? channel_->end_output() : node_->end_output(); }
 
 void Relay::send_to_client(BytesView bytes) {
   is_unused_ = false;
@@ -117,6 +125,23 @@ bool Relay::finish_closing(Instant now) {
   return !client_.socket.is_open();
 }
 
+bool Relay::has_delivered() const {
+  return !client_.socket.is_open() ||
+         (!client_.is_blocked() && net::unacknowledged_bytes(client_.socket) == 0);
+}
+
+void Relay::evict() {
+  proxy_.evict(id_, monotonic_now());
+  client_.reset();
+  charge();
+}
+
+void Relay::charge() {
+  const std::size_t output = client_.unsent_bytes();
+  unsent_.set((output > 0 ? output + kSendQueueBytes : 0) + (node_ ? node_->unsent_bytes() : 0) +
+              (channel_ ? channel_->output().size() : 0));
+}
+
 // --- events ---
 
 bool Relay::become_stream() {
@@ -131,7 +156,9 @@ void Relay::end_client_tls() {
   handshake_timer_ =
       std::make_unique<asio::steady_timer>(client_.socket.get_executor(), kHandshakeTimeout);
   handshake_timer_->async_wait([self = shared_from_this()](const std::error_code& error) {
-    if (!error && self->handshake_timer_) self->proxy_.on_client_end(self->id_, /*is_reset=*/true);
+    if (error || !self->handshake_timer_) return;
+    self->tls_.log_client_failure("timed out", monotonic_now());
+    self->proxy_.on_client_end(self->id_, /*is_reset=*/true, monotonic_now());
   });
   client_.start_tls(tls_.accept(*client_check_));
   flush_client();
@@ -178,8 +205,8 @@ void Relay::read_client() {
     const bool is_encrypted = !client_check_ && bytes[0] == kTlsHandshakeRecord;
     proxy_.on_client_input(id_, bytes, is_encrypted, monotonic_now());
   } else if (client_.has_input_ended() && !client_.is_broken()) {
-    channel_ ? channel_->end_output() : node_->end_output();
-    proxy_.on_client_end(id_, /*is_reset=*/false);
+    end_input();
+    proxy_.on_client_end(id_, /*is_reset=*/false, monotonic_now());
   }
 }
 
@@ -197,7 +224,7 @@ void Relay::pass_on_reset() {
     proxy_.on_client_input(id_, bytes, /*is_encrypted=*/false, monotonic_now());
   }
   if (channel_) channel_->send_ahead();
-  if (!is_closed_) proxy_.on_client_end(id_, /*is_reset=*/true);
+  if (!is_closed_) proxy_.on_client_end(id_, /*is_reset=*/true, monotonic_now());
 }
 
 bool Relay::is_node_blocked() const {
@@ -206,6 +233,7 @@ bool Relay::is_node_blocked() const {
 
 void Relay::watch() {
   constexpr auto kRead = tcp::socket::wait_read;
+  charge();
   if (is_closed_ && !client_.is_blocked() && (client_.has_input_ended() || client_.is_broken()))
     return client_.close();
   if (!client_.socket.is_open()) return;

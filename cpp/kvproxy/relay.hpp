@@ -19,6 +19,7 @@
 #include <string>
 #include <system_error>
 
+#include "base/memory_share.hpp"
 #include "kvproxy/node_link.hpp"
 #include "kvproxy/node_tls.hpp"
 #include "kvproxy/proxy_tls.hpp"
@@ -35,7 +36,9 @@ class Relay : public std::enable_shared_from_this<Relay> {
       std::function<std::shared_ptr<NodeLink>(const std::optional<std::string>&, const Source&)>;
 
   // Requires: `proxy`, `tls` and each `node_tls` exist whenever the io_context runs.
-  Relay(proxy::Proxy& proxy, ProxyTls& tls, proxy::ClientId id, asio::ip::tcp::socket client);
+  // `unsent` is charged for the bytes that wait for its sockets.
+  Relay(proxy::Proxy& proxy, ProxyTls& tls, proxy::ClientId id, asio::ip::tcp::socket client,
+        MemoryShare::Total unsent);
   ~Relay();
   Relay(const Relay&) = delete;
   Relay& operator=(const Relay&) = delete;
@@ -44,12 +47,19 @@ class Relay : public std::enable_shared_from_this<Relay> {
   void connect(const asio::ip::tcp::endpoint& node, NodeTls& node_tls, const FindLink& find_link);
   void disconnect();
   void send_to_node(BytesView bytes);
+  void end_input();
   void send_to_client(BytesView bytes);
   void close();
   [[nodiscard]] bool has_hung_up() const;
 
   // Must be called regularly after close(). Returns true once the client's socket is closed.
   [[nodiscard]] bool finish_closing(Instant now);
+  // Returns true if the client's kernel has all output, so that the process may exit.
+  [[nodiscard]] bool has_delivered() const;
+
+  [[nodiscard]] std::size_t memory_bytes() const { return unsent_.bytes() + proxy_.memory_of(id_); }
+  // Closes the connection, and discards its output.
+  void evict();
 
  private:
   class Channel;
@@ -63,6 +73,7 @@ class Relay : public std::enable_shared_from_this<Relay> {
   void read_node();
   void pass_on_reset();
   [[nodiscard]] bool is_node_blocked() const;
+  void charge();
   // Waits for whatever can happen next.
   void watch();
   template <typename Action>
@@ -72,6 +83,7 @@ class Relay : public std::enable_shared_from_this<Relay> {
   ProxyTls& tls_;
   const proxy::ClientId id_;
   RelaySide client_;
+  MemoryShare unsent_;
   std::optional<RelaySide> node_;
   std::shared_ptr<NodeLink> link_;
   std::unique_ptr<Channel> channel_;

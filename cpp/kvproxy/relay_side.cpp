@@ -90,6 +90,8 @@ void RelaySide::poll_error() {
 void RelaySide::close() {
   std::error_code ignored;
   socket.close(ignored);
+  Bytes().swap(unsent_);
+  sent_ = 0;
 }
 
 void RelaySide::reset() {

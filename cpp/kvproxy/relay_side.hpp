@@ -40,6 +40,7 @@ class RelaySide {
   void reset();
 
   [[nodiscard]] bool is_blocked() const { return is_handshaking_ || !unsent_.empty(); }
+  [[nodiscard]] std::size_t unsent_bytes() const { return unsent_.size(); }
   [[nodiscard]] bool is_handshaking() const { return is_handshaking_; }
   // Returns the event after which flush() can continue.
   [[nodiscard]] asio::socket_base::wait_type flush_event() const;

@@ -39,7 +39,11 @@ class BackgroundResolver {
     const std::scoped_lock lock(shared_->mutex);
     shared_->handler.swap(handler);
     if (std::exchange(shared_->in_progress, true)) return;
-    std::thread(look_up, shared_, &io_, address_).detach();
+    try {
+      std::thread(look_up, shared_, &io_, address_).detach();
+    } catch (const std::system_error& error) {  // as at a limit on processes
+      finish(*shared_, &io_, error.code(), {});
+    }
   }
 
   // Drops the handler, unless it has been posted. The thread no longer uses the io_context.
@@ -63,9 +67,15 @@ class BackgroundResolver {
     const Results results =
         asio::ip::tcp::resolver(unused).resolve(address.host, std::to_string(address.port), error);
     const std::scoped_lock lock(shared->mutex);
-    shared->in_progress = false;
-    if (!shared->handler) return;
-    asio::post(*io, std::bind_front(std::exchange(shared->handler, nullptr), error, results));
+    finish(*shared, io, error, results);
+  }
+
+  // Requires: the mutex is locked. `io` may be gone unless there is a handler.
+  static void finish(Shared& shared, asio::io_context* io, const std::error_code& error,
+                     const Results& results) {
+    shared.in_progress = false;
+    if (!shared.handler) return;
+    asio::post(*io, std::bind_front(std::exchange(shared.handler, nullptr), error, results));
   }
 
   asio::io_context& io_;

@@ -1,5 +1,7 @@
 #include "proxy/proxy.hpp"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <chrono>
 #include <utility>
@@ -15,6 +17,11 @@ constexpr const char* kNoOfferWarning =
     "warning: connections are only passed through, and close if their node fails. The node's HTTP "
     "port must be reachable, and the cluster needs feature level 6 (kvcluster upgrade finish)";
 constexpr std::size_t kMaxReusedOutputBytes = std::size_t{256} << 10U;
+constexpr const char* kAbandonedInput = "its client hung up before a node could run its commands";
+// The limit on all data is this multiple of the budget. The Helm chart allows eight times as much.
+constexpr std::size_t kMemoryLimitFactor = 3;
+// A reply is large if it exceeds this fraction of the budget, which is a channel's window.
+constexpr std::size_t kLargeReplyDivisor = 256;
 
 }  // namespace
 
@@ -43,7 +50,7 @@ void Proxy::on_first_byte(ClientId id, Instant now) {
 
 bool Proxy::wants_input(ClientId id) const {
   const auto found = clients_.find(id);
-  if (found == clients_.end()) return false;
+  if (found == clients_.end() || found->second.is_input_ended) return false;
   const Client& client = found->second;
   return client.phase == Phase::kAttached ||
          (client.phase == Phase::kLeaving && client.mode == Mode::kPlain);
@@ -52,7 +59,9 @@ bool Proxy::wants_input(ClientId id) const {
 void Proxy::on_client_input(ClientId id, BytesView bytes, bool is_encrypted, Instant now) {
   Client& client = clients_.at(id);
   // The input may be as old as a pause of the proxy, which the node cannot know.
-  if (has_just_resumed(now) && ports_.has_hung_up(id)) return close(client);
+  if (has_just_resumed(now) && ports_.has_hung_up(id)) return close(client, kAbandonedInput, now);
+  client.read_at = now;
+  send_held_reply(client);
   const std::optional<wire::StreamOffer>& offer = offers_[client.node];
   if (client.mode == Mode::kUnused && offer && !is_encrypted) {
     client.mode = Mode::kStream;
@@ -77,12 +86,14 @@ bool Proxy::has_just_resumed(Instant now) const {
 }
 
 // A write that still waits for its fence would overtake the client's newer ones.
-void Proxy::on_client_end(ClientId id, bool is_reset) {
+void Proxy::on_client_end(ClientId id, bool is_reset, Instant now) {
   Client& client = clients_.at(id);
   client.has_hung_up = true;
   bool awaits_fence = client.stream.awaits_fence();
   if (mutated(Mutant::kHungUpStreamResumed)) awaits_fence = false;
-  if (is_reset || awaits_fence || client.mode == Mode::kUnused) close(client);
+  if (awaits_fence && client.stream.has_unanswered_input())
+    return close(client, kAbandonedInput, now);
+  if (is_reset || awaits_fence || client.mode == Mode::kUnused) close(client, {}, now);
 }
 
 // --- their connections to a node ---
@@ -102,8 +113,9 @@ void Proxy::on_connected(ClientId id, CheckResult result, Instant now) {
   bool may_be_abandoned = client.has_waited || client.mode == Mode::kStream ||
                           now - client.stalled_since >= kMaxPromptConnect;
   if (mutated(Mutant::kHungUpStreamResumed)) may_be_abandoned = false;
-  if (may_be_abandoned && ports_.has_hung_up(id)) return close(client);
+  if (may_be_abandoned && ports_.has_hung_up(id)) return close(client, kAbandonedInput, now);
   client.phase = Phase::kAttached;
+  client.read_at = now;
   if (client.mode == Mode::kUnused) return void(client.stalled_since = Instant::max());
   ++counters_.resumed;
   attach(client, now);
@@ -111,32 +123,42 @@ void Proxy::on_connected(ClientId id, CheckResult result, Instant now) {
 
 void Proxy::attach(Client& client, Instant now) {
   client.epoch = epoch_;
+  client.refusal = {};
   ports_.send_to_node(client.id,
                       client.stream.attach({options_.id, client.cluster, epoch_, client.id}, now));
 }
 
 void Proxy::on_node_input(ClientId id, BytesView bytes, Instant now) {
   Client& client = clients_.at(id);
-  // A node refuses a connection with an error, as at its limit on clients.
-  const bool is_refusal =
-      client.mode == Mode::kStream && !client.stream.has_frame() && bytes.starts_with('-');
-  if (is_refusal && client.stream.is_resumed())
-    return drop(client, "the next node refused it: " + printable_line(bytes.substr(1)), now);
-  if (is_refusal || client.mode == Mode::kUnused) client.mode = Mode::kPlain;
-  if (client.mode == Mode::kPlain) return ports_.send_to_client(id, bytes);
+  if (client.mode == Mode::kUnused) client.mode = Mode::kPlain;
+  if (client.mode == Mode::kPlain) return pass_on(client, bytes, now);
+  if (client.refusal.take(bytes)) {
+    if (!client.refusal.is_complete()) return;
+    const BytesView error = client.refusal.text();
+    // After a move, the client would take it for the reply to a command that may have been applied.
+    if (!client.stream.is_resumed()) ports_.send_to_client(id, error);
+    return drop(client, "its node refused it: " + printable_line(error.substr(1)), now);
+  }
   while (!bytes.empty()) {
     const auto kind = client.stream.receive(bytes, progress_, now);
+    const Bytes reason = std::exchange(progress_.reason, {});
     on_progress(client, now);
     if (!kind) return drop(client, "its node sent a malformed frame", now);
-    if (*kind != wire::FrameKind::kOutput && on_signal(client, *kind, now)) return move_if_due(now);
+    if (*kind != wire::FrameKind::kOutput && on_signal(client, *kind, reason, now))
+      return move_if_due(now);
   }
   if (client.phase == Phase::kLeaving && !client.stream.has_unanswered_input())
     return detach(client, /*is_node_lost=*/false, now);
+  // A client stops its node's output only once it gets that output, and does not read it.
+  if (client.phase == Phase::kAttached &&
+      client.stream.incomplete_output_bytes() > options_.max_held_bytes / kLargeReplyDivisor &&
+      memory_bytes_ + ports_.unsent_bytes() > options_.max_held_bytes)
+    release(client, now);
   fit_budget(now);
 }
 
 void Proxy::on_progress(Client& client, Instant now) {
-  if (!progress_.output.empty()) ports_.send_to_client(client.id, progress_.output);
+  pass_on(client, progress_.output, now);
   if (auto& offer = offers_[client.node]; offer && offer->cluster == client.cluster)
     offer->applied = std::max(offer->applied, progress_.since);
   if (progress_.is_served) {
@@ -157,6 +179,9 @@ void Proxy::on_progress(Client& client, Instant now) {
 void Proxy::charge(Client& client) {
   held_bytes_ -= std::exchange(client.held_bytes, client.stream.held_bytes());
   held_bytes_ += client.held_bytes;
+  const std::size_t all =
+      client.held_bytes + client.stream.state_bytes() + client.held_reply.size();
+  memory_bytes_ += all - std::exchange(client.memory_bytes, all);
 }
 
 // A stream without a node needs its input, and does not grow.
@@ -167,24 +192,44 @@ void Proxy::fit_budget(Instant now) {
   while (held_bytes_ > options_.max_held_bytes) {
     const auto largest = std::ranges::max_element(clients_, {}, releasable);
     if (releasable(*largest) == 0) return;
-    Client& client = largest->second;
-    counters_.released += client.stream.can_move() ? 1U : 0U;
-    Bytes output;
-    client.stream.release(output);
-    if (!output.empty()) ports_.send_to_client(client.id, output);
-    charge(client);
-    warn(
-        "warning: a connection has too much data in flight, and will close if its node fails "
-        "before it is answered",
-        now);
+    release(largest->second, now);
   }
+}
+
+void Proxy::release(Client& client, Instant now) {
+  counters_.released += client.stream.can_move() ? 1U : 0U;
+  Bytes output;
+  client.stream.release(output);
+  pass_on(client, output, now);
+  charge(client);
+  warn(
+      "warning: a connection has too much data in flight, and will close if its node fails "
+      "before it is answered",
+      now);
+}
+
+bool Proxy::is_out_of_memory() const {
+  return memory_bytes_ + ports_.unsent_bytes() > kMemoryLimitFactor * options_.max_held_bytes;
+}
+
+std::size_t Proxy::memory_of(ClientId id) const {
+  const auto found = clients_.find(id);
+  return found == clients_.end() ? 0 : found->second.memory_bytes;
+}
+
+void Proxy::evict(ClientId id, Instant now) {
+  if (const auto found = clients_.find(id); found != clients_.end())
+    drop(found->second, "it held the most data when the proxy ran out of memory", now);
 }
 
 // --- closing ---
 
-void Proxy::close(Client& client) {
+void Proxy::close(Client& client, std::string_view reason, Instant now) {
+  if (!reason.empty()) warn("closed a connection, because " + std::string(reason), now);
   const ClientId id = client.id;
+  send_held_reply(client);
   held_bytes_ -= client.held_bytes;
+  memory_bytes_ -= client.memory_bytes;
   ports_.disconnect(id);
   ports_.close(id);
   clients_.erase(id);
@@ -193,13 +238,21 @@ void Proxy::close(Client& client) {
 void Proxy::drop(Client& client, std::string_view reason, Instant now) {
   ++counters_.closed;
   closes_.add(reason, now);
-  warn("closed a connection, because " + std::string(reason), now);
-  close(client);
+  close(client, reason, now);
 }
 
 void Proxy::warn(const std::string& line, Instant now, Duration silence) {
-  std::erase_if(silent_until_, [now](const auto& each) { return each.second <= now; });
-  if (silent_until_.try_emplace(line, now + silence).second) ports_.log(line);
+  const auto [entry, is_new] = silenced_.try_emplace(line, Silence{now + silence});
+  is_new ? ports_.log(line) : void(++entry->second.omitted);
+}
+
+void Proxy::log_omitted_lines(Instant now) {
+  std::erase_if(silenced_, [&](const auto& each) {
+    const auto& [line, silence] = each;
+    if (silence.until <= now && silence.omitted > 0)
+      ports_.log(fmt::format("{} ({} more)", line, silence.omitted));
+    return silence.until <= now;
+  });
 }
 
 }  // namespace kvcluster::proxy

@@ -2,7 +2,8 @@
 // that node fails. docs/internals/proxy.md explains the protocol.
 //
 // The class has no clock, socket or randomness, so the simulator runs the same code as kv_proxy.
-// proxy.cpp passes bytes on, and proxy_moves.cpp moves the connections.
+// proxy.cpp passes bytes on, proxy_moves.cpp moves the connections, and proxy_endings.cpp ends them
+// between two pipelines.
 //
 // Invariant: a stream uses at most one connection to a node in each epoch.
 //
@@ -27,6 +28,7 @@ using ClientId = std::uint64_t;
 
 // Linux repeats a lost connection request after a second.
 inline constexpr Duration kConnectTimeout = std::chrono::seconds(1);
+inline constexpr Duration kWakeDelay = std::chrono::milliseconds(10);
 
 // The sockets of a proxy. No method may call the Proxy.
 class Ports {
@@ -37,6 +39,8 @@ class Ports {
   // Resets that connection. It has no further events.
   virtual void disconnect(ClientId client) = 0;
   virtual void send_to_node(ClientId client, BytesView bytes) = 0;
+  // Half-closes that connection after the bytes that were sent.
+  virtual void end_input(ClientId client) = 0;
   virtual void send_to_client(ClientId client, BytesView bytes) = 0;
   // Closes the client's connection after its output. It has no further events.
   virtual void close(ClientId client) = 0;
@@ -44,6 +48,10 @@ class Ports {
   [[nodiscard]] virtual bool has_hung_up(ClientId client) = 0;
   // Checks the node again, as soon as possible.
   virtual void check(NodeIndex node) = 0;
+  // Calls Proxy::on_wake() within kWakeDelay.
+  virtual void wake_soon() = 0;
+  // The bytes that wait for any socket, including those of closed clients.
+  [[nodiscard]] virtual std::size_t unsent_bytes() const = 0;
   virtual void log(std::string_view line) = 0;
 
  protected:
@@ -54,6 +62,7 @@ struct Counters {
   std::uint64_t unprotected = 0;  // connections that were only passed through
   std::uint64_t resumed = 0;      // attempts to continue a stream
   std::uint64_t closed = 0;       // connections that a failure has closed
+  std::uint64_t ended = 0;        // connections that the proxy has ended with no command in doubt
   std::uint64_t errors = 0;       // replies that a move has replaced with an error
   std::uint64_t released = 0;     // times that a stream has exceeded the memory budget
 };
@@ -87,7 +96,7 @@ class Proxy {
   // does not if it `is_encrypted`. After a pause of the proxy, this may close the connection.
   void on_client_input(ClientId id, BytesView bytes, bool is_encrypted, Instant now);
   // After a half-close, the caller passes it on to the node, and the replies still arrive.
-  void on_client_end(ClientId id, bool is_reset);
+  void on_client_end(ClientId id, bool is_reset, Instant now);
 
   // --- Their connections to a node.
 
@@ -98,7 +107,8 @@ class Proxy {
     drop(clients_.at(id), reason, now);
   }
   void on_node_input(ClientId id, BytesView bytes, Instant now);
-  void on_node_end(ClientId id, Instant now);
+  // See wire::Link::Channel::is_final(). A node of version 0.8.0 or a socket never says so.
+  void on_node_end(ClientId id, Instant now, bool is_final = false);
   // Replaces on_node_end() if the whole link has ended, which is no decision about this client.
   void on_link_lost(ClientId id, Instant now);
 
@@ -108,6 +118,22 @@ class Proxy {
   void on_client_port(NodeIndex node, CheckResult result, Instant now);
   // Must be called every kCheckInterval.
   void tick(Instant now);
+
+  // --- A planned stop. The caller also tells the nodes, with wire::Link::announce_stop().
+
+  void stop(Instant now);
+  void on_wake(Instant now);
+  [[nodiscard]] bool is_stopping() const { return stopped_at_ != Instant::max(); }
+  [[nodiscard]] bool accepts_clients(Instant now) const;
+  // Returns true if the stop must wait no longer. on_wake() then closes all connections.
+  [[nodiscard]] bool is_stop_overdue(Instant now) const;
+
+  // --- Memory. While there is too little, the caller must evict the connection that holds most.
+
+  [[nodiscard]] bool is_out_of_memory() const;
+  // Excludes Ports::unsent_bytes(). These two also take the ID of a closed client.
+  [[nodiscard]] std::size_t memory_of(ClientId id) const;
+  void evict(ClientId id, Instant now);
 
   [[nodiscard]] const NodeChooser& chooser() const { return chooser_; }
   // All connections that begin in one epoch use the same node.
@@ -129,7 +155,7 @@ class Proxy {
     kConnecting,
     kAttached,
     kLeaving,  // the proxy has moved, but the old node may still answer
-    kCut,      // the node has closed it without a frame. The next check shows whether it has failed
+    kCut,      // it has ended without a frame. The next check shows whether the node has failed
   };
   struct Client {
     ClientId id = 0;
@@ -139,14 +165,25 @@ class Proxy {
     std::uint64_t epoch = 0;  // of its last wire::StreamHello
     std::string cluster{};
     Stream stream{};
+    Refusal refusal{};
+    Bytes held_reply{};  // while the connection is ending
     std::size_t held_bytes = 0;
+    std::size_t memory_bytes = 0;  // held_bytes, the state and held_reply
     Instant phase_since{};
+    Instant read_at{};  // its last input, or when it could first be read again
+    Instant ending_since = Instant::max();
     Instant stalled_since = Instant::max();  // no node has served it since then
     std::uint64_t run_id = 0;                // of the node, while kCut
     std::vector<NodeIndex> undecided{};      // the nodes that could not decide its writes
     bool has_waited = false;                 // in the listen queue, so its input may be outdated
-    bool has_hung_up = false;
-    bool is_encrypted = false;  // and passed through
+    bool is_encrypted = false;               // and passed through
+    bool has_hung_up = false;     // or the proxy has half-closed its connection to the node
+    bool has_lost_link = false;   // while kCut
+    bool is_input_ended = false;  // by the proxy
+  };
+  struct Silence {
+    Instant until;
+    std::uint64_t omitted = 0;
   };
 
   // proxy.cpp
@@ -156,15 +193,28 @@ class Proxy {
   void on_progress(Client& client, Instant now);
   void charge(Client& client);
   void fit_budget(Instant now);
-  void close(Client& client);
+  void release(Client& client, Instant now);
+  // Every connection ends here. The reason is empty only if the client has asked for the close.
+  void close(Client& client, std::string_view reason, Instant now);
   // Closes a connection that should have lasted.
   void drop(Client& client, std::string_view reason, Instant now);
-  // Logs the line, and then omits it for the time `silence`.
+  // Logs the line, and then only counts it for the time `silence`.
   void warn(const std::string& line, Instant now, Duration silence = std::chrono::seconds(10));
+  void log_omitted_lines(Instant now);
+
+  // proxy_endings.cpp
+  [[nodiscard]] bool must_end(const Client& client, Instant now) const;
+  // Sends the output, or holds it to see whether the client's pipeline is complete.
+  void pass_on(Client& client, BytesView output, Instant now);
+  void send_held_reply(Client& client);
+  void continue_ending(Client& client, Instant now);
+  void finish_ending(Client& client, bool is_in_doubt, Instant now);
 
   // proxy_moves.cpp
   // Returns false if the stream stays with its connection.
-  bool on_signal(Client& client, wire::FrameKind kind, Instant now);
+  bool on_signal(Client& client, wire::FrameKind kind, BytesView reason, Instant now);
+  // Waits for a check, which shows whether the node has failed.
+  void cut(Client& client, bool has_lost_link, Instant now);
   void on_choice(const LogLines& log, Instant now);
   void begin_epoch(bool may_answer, Instant now);
   void detach(Client& client, bool is_node_lost, Instant now);
@@ -189,14 +239,16 @@ class Proxy {
   bool was_told_to_move_ = false;
   Instant ticked_at_;
   Instant resumed_at_ = Instant::min();  // after its last pause
+  Instant stopped_at_ = Instant::max();
 
   // Plain connections that the node has closed. They count as failed if the proxy then moves.
   std::uint64_t recent_closes_ = 0;
   Instant first_close_at_{};
   std::size_t held_bytes_ = 0;
+  std::size_t memory_bytes_ = 0;
   Counters counters_;
   History closes_;
-  std::map<std::string, Instant> silent_until_;
+  std::map<std::string, Silence> silenced_;
   Stream::Progress progress_;  // reused to avoid allocations
 };
 

@@ -19,16 +19,24 @@ constexpr Duration kUndecidedWait = 3 * kCheckInterval;
 // A node that is starting may not know its feature level. A connection that did not wait for it
 // would only be passed through, for as long as it lasts.
 constexpr Duration kOfferWait = kLongOutage / 2;
+constexpr const char* kClosedByNode =
+    "its node has closed it, as for CLIENT KILL or a limit. See the node's log";
 
 }  // namespace
 
 // --- what the nodes report ---
 
-bool Proxy::on_signal(Client& client, wire::FrameKind kind, Instant now) {
+bool Proxy::on_signal(Client& client, wire::FrameKind kind, BytesView reason, Instant now) {
   using enum wire::FrameKind;
+  if (client.is_input_ended && client.has_hung_up && kind != kMove) {
+    finish_ending(client, client.stream.is_in_doubt(), now);
+    return true;
+  }
   if (kind == kEnd) {
     const bool has_failed = client.stream.is_resumed() && client.stalled_since != Instant::max();
-    has_failed ? drop(client, "its login or state was refused after a move", now) : close(client);
+    const std::string text = printable_line(reason);
+    has_failed ? drop(client, text.empty() ? "the next node did not continue it" : text, now)
+               : close(client, text, now);
     return true;
   }
   const bool is_current = client.phase == Phase::kAttached;
@@ -40,40 +48,52 @@ bool Proxy::on_signal(Client& client, wire::FrameKind kind, Instant now) {
     return true;
   }
   if (kind == kUndecided) client.undecided.push_back(client.node);
-  was_told_to_move_ |= is_current && kind != kUndecided;
+  was_told_to_move_ |= is_current && kind != kUndecided && !client.has_hung_up;
   detach(client, /*is_node_lost=*/false, now);
   return true;
 }
 
-// A node that kills a client or enforces a limit closes the connection just as one that dies.
-void Proxy::on_node_end(ClientId id, Instant now) {
+// Unless it says `is_final`, a node that kills a client looks just like one that dies.
+void Proxy::on_node_end(ClientId id, Instant now, bool is_final) {
   Client& client = clients_.at(id);
-  const std::optional<wire::StreamOffer>& offer = offers_[client.node];
-  if (client.has_hung_up) return close(client);
-  if (client.mode == Mode::kPlain || !offer) {
+  if (client.is_input_ended && client.has_hung_up)
+    return finish_ending(client, /*is_in_doubt=*/client.mode == Mode::kStream && !is_final, now);
+  if (client.has_hung_up) return close(client, {}, now);
+  if (is_final) return close(client, kClosedByNode, now);
+  if (client.mode == Mode::kPlain || !offers_[client.node]) {
     if (client.phase == Phase::kLeaving) return drop(client, "its node has stopped", now);
     if (now - first_close_at_ >= kCheckTimeout) recent_closes_ = 0;
     if (++recent_closes_ == 1) first_close_at_ = now;
-    return close(client);
+    return close(client, "its node has closed it or has failed", now);
   }
   if (client.phase == Phase::kLeaving ||
       (client.mode == Mode::kStream && !client.stream.has_frame())) {
     detach(client, /*is_node_lost=*/client.phase == Phase::kLeaving, now);
     return move_if_due(now);
   }
-  ports_.disconnect(id);
+  cut(client, /*has_lost_link=*/false, now);
+}
+
+void Proxy::cut(Client& client, bool has_lost_link, Instant now) {
+  ports_.disconnect(client.id);
   client.phase = Phase::kCut;
   client.phase_since = now;
   client.stalled_since = std::min(client.stalled_since, now);
-  client.run_id = offer->run_id;
-  cut_.insert(id);
+  client.run_id = offers_[client.node]->run_id;
+  client.has_lost_link = has_lost_link;
+  cut_.insert(client.id);
   ports_.check(client.node);
 }
 
+// A firewall can reset a link too, so only a check shows whether a command has killed the node.
 void Proxy::on_link_lost(ClientId id, Instant now) {
   Client& client = clients_.at(id);
   if (client.mode == Mode::kPlain) return on_node_end(id, now);
-  detach(client, /*is_node_lost=*/client.stream.has_frame(), now);
+  if (client.phase == Phase::kAttached && client.stream.has_frame() && offers_[client.node] &&
+      !client.has_hung_up)
+    return cut(client, /*has_lost_link=*/true, now);
+  const bool has_failed = !chooser_.has_answered(client.node) || chooser_.is_refusing(client.node);
+  detach(client, /*is_node_lost=*/client.stream.has_frame() && has_failed, now);
   move_if_due(now);
 }
 
@@ -90,12 +110,14 @@ void Proxy::on_readiness(NodeIndex node, CheckResult result, Instant now) {
     const auto found = clients_.find(id);
     if (found == clients_.end() || found->second.phase != Phase::kCut) continue;
     Client& client = found->second;
-    if (result.started_at < client.phase_since || result.outcome == Outcome::kUnanswered) {
+    const bool has_survived = has_answer && result.offer && result.offer->run_id == client.run_id;
+    if (result.started_at < client.phase_since ||
+        (result.outcome == Outcome::kUnanswered && !client.has_lost_link)) {
       cut_.insert(id);
-    } else if (has_answer && result.offer && result.offer->run_id == client.run_id) {
-      close(client);
+    } else if (has_survived && !client.has_lost_link) {
+      close(client, kClosedByNode, now);
     } else {
-      detach(client, /*is_node_lost=*/true, now);
+      detach(client, /*is_node_lost=*/!has_survived, now);
     }
   }
   on_choice(chooser_.on_readiness(node, std::move(result), now), now);
@@ -107,6 +129,7 @@ void Proxy::on_client_port(NodeIndex node, CheckResult result, Instant now) {
 
 void Proxy::tick(Instant now) {
   if (now - std::exchange(ticked_at_, now) >= kLongWait) resumed_at_ = now;
+  log_omitted_lines(now);
   const bool is_cut_off = chooser_.reaches_no_node();
   for_each_client([&](Client& client) {
     const Duration elapsed = now - client.phase_since;
@@ -185,10 +208,13 @@ void Proxy::begin_epoch(bool may_answer, Instant now) {
 void Proxy::detach(Client& client, bool is_node_lost, Instant now) {
   const Stream& stream = client.stream;
   if (client.mode == Mode::kPlain) return drop(client, "it was only passed through", now);
-  if (client.has_hung_up) return close(client);
+  if (client.is_input_ended && client.has_hung_up)
+    return finish_ending(client, stream.has_unanswered_input(), now);
+  if (client.has_hung_up)
+    return close(client, stream.has_unanswered_input() ? "it was half-closed at a move" : "", now);
   if (!stream.can_move()) return drop(client, "it had too much data in flight", now);
   if (stream.ends_at_move() && !stream.has_unanswered_input())
-    return drop(client, "a subscription or a cache cannot move", now);
+    return drop(client, wire::kTiedToNode, now);
   if (is_node_lost && client.phase != Phase::kConnecting) client.stream.on_node_lost();
   ports_.disconnect(client.id);
   client.stalled_since = std::min(client.stalled_since, now);

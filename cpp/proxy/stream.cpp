@@ -13,8 +13,20 @@ namespace {
 
 // An idle stream keeps an input buffer of at most this size.
 constexpr std::size_t kMaxIdleInputBytes = 1024;
+// The longest refusal, that of protected mode, has under a kilobyte.
+constexpr std::size_t kMaxRefusalBytes = 4096;
 
 }  // namespace
+
+bool Refusal::take(BytesView bytes) {
+  if (std::exchange(has_input_, true) ? text_.empty() : !bytes.starts_with('-')) return false;
+  text_ += bytes;
+  return true;
+}
+
+bool Refusal::is_complete() const {
+  return text_.contains('\n') || text_.size() >= kMaxRefusalBytes;
+}
 
 void Stream::add_input(BytesView bytes, Index known, Instant now) {
   if (!has_unanswered_input()) place_.since = std::max(place_.since, known);
@@ -76,7 +88,10 @@ Result<wire::FrameKind> Stream::receive(BytesView& bytes, Progress& progress, In
   while (!bytes.empty()) {
     if (!frame_) KV_TRY(read_header(bytes));
     if (!frame_) break;
-    if (frame_->kind == wire::FrameKind::kMoveOrEnd) is_in_doubt_ = !frame_->is_waiting;
+    if (frame_->kind == wire::FrameKind::kMoveOrEnd || frame_->kind == wire::FrameKind::kEnd) {
+      is_in_doubt_ = !frame_->is_waiting;
+      progress.reason = frame_->state.value_or("");
+    }
     if (frame_->kind != wire::FrameKind::kOutput) return std::exchange(frame_, std::nullopt)->kind;
     const BytesView part = bytes.substr(0, frame_->output_bytes);
     bytes.remove_prefix(part.size());
@@ -106,6 +121,7 @@ void Stream::apply(wire::StreamFrame& frame, Progress& progress, Instant now) {
   if (has_advanced) changed_at_ = now;
   awaits_fence_ &= !has_advanced && !is_decided;
   is_waiting_ = frame.is_waiting;
+  is_login_outdated_ = frame.is_login_outdated;
   is_frame_released_ = false;
   if (is_decided && is_waiting_) suspect_ = 0;
   progress.is_served |= has_advanced || (is_decided && (is_waiting_ || !has_unanswered_input()));

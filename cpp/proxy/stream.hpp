@@ -14,6 +14,19 @@
 
 namespace kvcluster::proxy {
 
+// Collects the error with which a node refuses a connection, as at its limit on clients.
+class Refusal {
+ public:
+  // Takes each input of the connection, and returns true if it is a part of such an error.
+  [[nodiscard]] bool take(BytesView bytes);
+  [[nodiscard]] bool is_complete() const;
+  [[nodiscard]] BytesView text() const { return text_; }
+
+ private:
+  Bytes text_;
+  bool has_input_ = false;
+};
+
 class Stream {
  public:
   // Records input that is being sent to the node. The cluster has already committed `known`.
@@ -25,8 +38,9 @@ class Stream {
   void on_node_lost();
 
   struct Progress {
-    Bytes output;  // for the client
-    Index since;   // the highest one in the frames
+    Bytes output;    // for the client
+    Index since;     // the highest one in the frames
+    Bytes reason{};  // of a frame that ends the stream
     std::uint64_t errors = 0;
     bool is_served = false;  // the node has answered a command, or has none to run
   };
@@ -47,6 +61,11 @@ class Stream {
   [[nodiscard]] bool has_frame() const { return has_frame_; }
   [[nodiscard]] bool is_waiting() const { return is_waiting_; }
   [[nodiscard]] bool awaits_fence() const { return awaits_fence_; }
+  [[nodiscard]] bool is_login_outdated() const { return is_login_outdated_; }
+  // Returns false if the node's last frame has said that no node ran the unanswered input.
+  [[nodiscard]] bool is_in_doubt() const { return is_in_doubt_; }
+  [[nodiscard]] std::size_t state_bytes() const { return state_.size(); }
+  [[nodiscard]] std::size_t incomplete_output_bytes() const { return held_output_.size(); }
   // The memory that release() frees.
   [[nodiscard]] std::size_t held_bytes() const { return input_.size() + held_output_.size(); }
 
@@ -72,8 +91,8 @@ class Stream {
   bool has_frame_ = false;
   bool is_waiting_ = false;
   bool awaits_fence_ = false;
-  bool is_in_doubt_ =
-      true;  // false if the last node has said that no node ran the unanswered input
+  bool is_login_outdated_ = false;
+  bool is_in_doubt_ = true;
 };
 
 }  // namespace kvcluster::proxy

@@ -29,7 +29,7 @@ Link::Channel::Channel(Link& link, std::uint64_t id, MemoryShare::Total total)
 Link::Channel::~Channel() {
   link_.channels_.erase(id_);
   set_in_flight(0);
-  if (!output_.is_closed()) link_.queue(LinkMessage::kReset, id_);
+  if (!output_.is_closed()) link_.queue(LinkMessage::kReset, id_, is_final_ ? 1 : 0);
 }
 
 void Link::Channel::send(BytesView bytes) {
@@ -115,9 +115,12 @@ Status Link::dispatch(BytesView header) {
     if (channel == nullptr) return {};
     channel->set_in_flight(channel->in_flight_ - std::min(size, channel->in_flight_));
     if (channel->output_.size() > 0) channel->schedule_flush();
+  } else if (kind == LinkMessage::kEnd && id == 0) {
+    on_stop();
   } else if (kind == LinkMessage::kEnd || kind == LinkMessage::kReset) {
     if (channel == nullptr) return {};
     if (kind == LinkMessage::kReset) channel->output_.close();
+    channel->is_final_ = size == 1;
     channel->on_end();
   } else if (kind == LinkMessage::kProbe) {
     echo();

@@ -28,8 +28,8 @@ enum class LinkMessage : std::uint8_t {
   kOpen = 0x90,  // No command starts with this byte.
   kData,
   kWindow,  // acknowledges `size` bytes
-  kEnd,     // follows the channel's last data
-  kReset,   // closes both directions, ahead of the data that waits for the window
+  kEnd,     // follows the channel's last data. Channel 0 announces that the proxy is stopping
+  kReset,   // closes both directions, ahead of the data that waits for the window. Size 1: final
   kProbe,
   kEcho,  // answers kProbe
 };
@@ -67,6 +67,9 @@ class Link {
     // Lets the remote end replace the input that has arrived.
     void acknowledge();
     [[nodiscard]] std::uint64_t id() const { return id_; }
+    // A final reset is the node's decision about this client, whom no other node should continue.
+    void set_final(bool is_final) { is_final_ = is_final; }
+    [[nodiscard]] bool is_final() const { return is_final_; }
 
    private:
     friend class Link;
@@ -88,6 +91,7 @@ class Link {
     std::size_t unacknowledged_ = 0;
     bool is_scheduled_ = false;
     bool must_end_ = false;
+    bool is_final_ = false;
   };
 
   // A node borrows freely. A proxy does so only in send_ahead(), which spares the node's memory.
@@ -104,6 +108,8 @@ class Link {
   // The connection has ended. Resets all channels, each of which first receives `last_data`.
   void reset_channels(BytesView last_data = {});
 
+  // Tells the node to start no more blocking pops. Requires: a channel has been opened.
+  void announce_stop() { queue(LinkMessage::kEnd, 0); }
   // When the echo arrives, so has everything that the remote end had sent before the probe.
   void probe();
   [[nodiscard]] bool awaits_echo() const { return probes_ > 0; }
@@ -125,6 +131,7 @@ class Link {
   // The owner must call take_batch() soon, but not from within this call.
   virtual void on_output() = 0;
   virtual void on_open(std::uint64_t id) { refuse(id, {}); }
+  virtual void on_stop() {}
 
   [[nodiscard]] Status dispatch(BytesView header);
   void queue(LinkMessage kind, std::uint64_t channel, std::size_t size = 0);

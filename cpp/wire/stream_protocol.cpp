@@ -15,9 +15,10 @@ namespace {
 
 constexpr unsigned kFailedTransaction = 1;
 constexpr unsigned kEndsAtMove = 2;
-constexpr unsigned kWaiting = 4;   // frames only
-constexpr unsigned kHasState = 8;  // frames only
-constexpr unsigned kResumed = 16;  // hellos only
+constexpr unsigned kWaiting = 4;         // frames only
+constexpr unsigned kHasState = 8;        // frames only
+constexpr unsigned kResumed = 16;        // hellos only
+constexpr unsigned kLoginOutdated = 32;  // frames only
 // Leaves room for a flag in the position of a kv::StreamTag, and for the sums of positions.
 constexpr std::uint64_t kMaxStreamNumber = std::uint64_t{1} << 62U;
 constexpr std::size_t kMaxStreamFrameBytes = kMaxStreamStateBytes + kMaxStreamWaitBytes + 128;
@@ -99,7 +100,9 @@ void encode(const StreamFrame& header, Bytes& out) {
   Encoder encoder(out);
   encoder.u8(std::to_underlying(header.kind));
   encoder.varint(header.output_bytes);
-  put_place(header.place, (header.is_waiting ? kWaiting : 0U) | (header.state ? kHasState : 0U),
+  put_place(header.place,
+            (header.is_waiting ? kWaiting : 0U) | (header.state ? kHasState : 0U) |
+                (header.is_login_outdated ? kLoginOutdated : 0U),
             encoder);
   encoder.varint(header.errors);
   if (header.state) encoder.bytes(*header.state);
@@ -112,6 +115,7 @@ Result<std::size_t> decode_stream_frame(BytesView input, StreamFrame& header) {
   header.output_bytes = in.varint();
   const std::uint8_t flags = take_place(in, header.place);
   header.is_waiting = (flags & kWaiting) != 0;
+  header.is_login_outdated = (flags & kLoginOutdated) != 0;
   header.errors = in.varint();
   header.state = (flags & kHasState) != 0 ? std::optional<Bytes>(in.bytes()) : std::nullopt;
   const std::size_t size = input.size() - in.remaining();

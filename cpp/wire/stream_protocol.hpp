@@ -50,6 +50,9 @@ struct StreamPlace {
 
   friend bool operator==(const StreamPlace&, const StreamPlace&) = default;
 };
+// The reason for the end of a stream that has StreamPlace::ends_at_move.
+inline constexpr BytesView kTiedToNode =
+    "its subscription, cache, backup or large WATCH cannot move";
 
 struct StreamHello {
   Bytes proxy;
@@ -82,11 +85,13 @@ struct StreamFrame {
   FrameKind kind = FrameKind::kOutput;
   std::uint64_t output_bytes = 0;
   StreamPlace place{};
-  // The node runs no command of the stream. In kMoveOrEnd: no node has run an unanswered one.
+  // The node runs no command of the stream. In a last frame: no node has run an unanswered one.
   bool is_waiting = false;
   std::uint64_t errors = 0;  // the replies that a move has replaced with an error
-  std::optional<Bytes>
-      state{};  // commands that restore the state at `place.start`, if it has changed
+  // Commands that restore the state at `place.start`, if it has changed. In kEnd: the reason for
+  // the proxy's log, unless the client has asked for the end.
+  std::optional<Bytes> state{};
+  bool is_login_outdated = false;  // the node would no longer accept the login in the state
 
   friend bool operator==(const StreamFrame&, const StreamFrame&) = default;
 };

@@ -49,6 +49,7 @@ void AccessControl::passwords_changed(PasswordHashes retired) {
 }
 
 void AccessControl::update_default_user() {
+  ++login_rules_;
   default_ =
       options_.unlock_default_user ? kv::default_user() : users_->find(kv::kDefaultUser)->second;
   if (!options_.password.empty()) default_.any_password = false;

@@ -38,7 +38,10 @@ class AccessControl {
   [[nodiscard]] const PasswordHashes& retired() const { return retired_; }
   // Refuses the logins of the users that are unchanged since `index`, if the replicated default
   // user is open. See PasswordHistory.
-  void distrust_until(std::optional<Index> index) { distrusted_until_ = index; }
+  void distrust_until(std::optional<Index> index) {
+    distrusted_until_ = index;
+    ++login_rules_;
+  }
   [[nodiscard]] std::optional<Index> distrusted_until() const { return distrusted_until_; }
   [[nodiscard]] bool is_distrusted(const kv::User& user) const;
   // Returns true if a user was changed or deleted since the last call. The caller must then notify
@@ -46,6 +49,8 @@ class AccessControl {
   [[nodiscard]] bool take_changed() { return std::exchange(changed_, false); }
   // Increases whenever refresh() finds such a change.
   [[nodiscard]] std::uint64_t generation() const { return generation_; }
+  // Increases whenever a login that was valid may have become invalid.
+  [[nodiscard]] std::uint64_t login_rules() const { return login_rules_; }
 
   // Whether this node has failed to find a leader, and has applied nothing since.
   [[nodiscard]] bool is_cut_off(Index applied) const { return cut_off_at_ == applied; }
@@ -78,6 +83,7 @@ class AccessControl {
   PasswordHashes retired_;
   std::map<Bytes, Permissions, std::less<>> permissions_;  // cache, by user name
   std::uint64_t generation_ = 0;
+  std::uint64_t login_rules_ = 1;
   std::optional<Index> cut_off_at_;
   std::optional<Index> distrusted_until_;
   bool allows_anonymous_admin_ = false;

@@ -23,7 +23,7 @@ BlockedWrite::BlockedWrite(const Context& context, Args args, Bytes request,
 bool BlockedWrite::can_skip_probe(const std::vector<kv::AwaitedKey>& keys) const {
   // XREADGROUP creates its consumer and resets the idle time even if it has to wait.
   if (keys.front().type == kv::RecordType::kStream) return true;
-  if (is_pop_ && context_.pops.is_stopping()) return false;
+  if (is_held() || (is_pop_ && context_.pops.is_stopping())) return false;
   // A probe waits for a cold key without blocking the event loop.
   const auto is_in_memory = [state = context_.view.state()](const kv::AwaitedKey& key) {
     return state != nullptr && state->keyspace().request(key.database, key.key);
@@ -70,10 +70,11 @@ auto BlockedWrite::on_event(Event event) -> Action {
       if (is_ready_locally()) context_.key_waits.mark_ready(context_.client.id);
       return Park{};
     case Event::kWoken:
-      return propose_if_ready();
+      return is_held() ? Park{} : propose_if_ready();
     case Event::kTimeout:
       break;
   }
+  if (is_held() && !empty_at_) context_.client.close(CloseReason::kHangUp);
   if (context_.client.is_closing()) return Cancel{};
   // A nil reply requires that the keys were observed empty at some point during the wait.
   return empty_at_ ? Finish{kv::Reply::nil()} : propose();

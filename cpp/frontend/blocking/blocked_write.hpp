@@ -19,6 +19,8 @@ class BlockedWrite final : public BlockedCommand {
  private:
   [[nodiscard]] bool can_skip_probe(const std::vector<kv::AwaitedKey>& keys) const;
   [[nodiscard]] bool is_ready_locally() const;
+  // Such a pop takes no element, and waits until the proxy ends its connection.
+  [[nodiscard]] bool is_held() const { return is_pop_ && context_.client.is_proxy_stopping; }
   Action on_reply(State from, kv::Reply reply, Index index) override;
   Action on_event(Event event) override;
   [[nodiscard]] Action propose_if_ready();

@@ -23,6 +23,8 @@ class ProxyLink::Stream final : public Socket, public wire::Link::Channel {
  public:
   Stream(ProxyLink& link, std::uint64_t id)
       : Channel(link, id, link.clients_.memory_total()), owner_(link) {}
+  // An outage never closes a connection without close_after_flush(), but CLIENT KILL and limits do.
+  ~Stream() override { set_final(!is_closing_); }
 
   // CLIENT KILL needs a distinct address for each stream. These numbers are above all real ports.
   [[nodiscard]] std::string remote() const override {
@@ -72,6 +74,7 @@ class ProxyLink::Stream final : public Socket, public wire::Link::Channel {
   }
 
   void set_connection(std::uint64_t id) { connection_ = id; }
+  [[nodiscard]] ConnectedClient& client() const { return *host_.find(connection_); }
   void on_echo() {
     is_held_ = false;
     host_.find(connection_)->awaits_hang_up |= has_ended_;
@@ -213,6 +216,12 @@ void ProxyLink::on_open(std::uint64_t id) {
   accepted.set_connection(connection);
   // The client may have connected to the proxy during the fault.
   if (awaits_echo()) host_.find(connection)->last_input_at = delayed_since_;
+  if (is_stopping_) accepted.client().connection.on_proxy_stopping();
+}
+
+void ProxyLink::on_stop() {
+  if (std::exchange(is_stopping_, true)) return;
+  for (const std::uint64_t id : ids()) stream(id)->client().connection.on_proxy_stopping();
 }
 
 void ProxyLink::on_output() {
@@ -252,7 +261,13 @@ void ProxyLink::poll() {
 void ProxyLink::check(Instant now) {
   if (size() == 0 && ++unused_checks_ >= kMaxUnusedChecks) close();
   if (socket_ && !awaits_echo()) probe_if_delayed(now);
+  const std::uint64_t rules = clients_.parts().access.login_rules();
+  const bool checks_logins = std::exchange(login_rules_, rules) != rules;
   for (const std::uint64_t id : ids()) {
+    if (Stream* const open = stream(id); open != nullptr && checks_logins) {
+      open->schedule_flush();  // An idle stream must report an outdated login too.
+      host_.after_progress(open->client());
+    }
     if (Stream* const open = stream(id)) open->check(now);
   }
 }

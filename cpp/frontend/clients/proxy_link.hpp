@@ -49,6 +49,7 @@ class ProxyLink final : public wire::Link {
 
   void on_output() override;
   void on_open(std::uint64_t id) override;
+  void on_stop() override;
   void probe_if_delayed(Instant now);
   [[nodiscard]] Stream* stream(std::uint64_t id) const;
 
@@ -61,8 +62,10 @@ class ProxyLink final : public wire::Link {
   std::vector<std::uint64_t> due_;   // the channels for poll()
   std::vector<std::uint64_t> held_;  // the channels that wait for the echo
   Instant heard_at_;
-  Instant delayed_since_{};  // heard_at_ before the latest probe
+  Instant delayed_since_{};        // heard_at_ before the latest probe
+  std::uint64_t login_rules_ = 0;  // AccessControl::login_rules() at the last check()
   int unused_checks_ = 0;
+  bool is_stopping_ = false;
   bool is_reading_ = false;
   bool is_paused_ = false;
 };

@@ -195,6 +195,7 @@ Reply run_reset(const CommandCall& call, AccessControl& access, Listeners& liste
   const ClientState old = std::exchange(client, ClientState());
   client.id = old.id;
   client.is_stream = old.is_stream;
+  client.is_proxy_stopping = old.is_proxy_stopping;
   client.address = old.address;
   client.local_address = old.local_address;
   client.connected_at = old.connected_at;

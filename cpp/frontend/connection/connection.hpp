@@ -44,6 +44,7 @@ class Connection {
   }
   [[nodiscard]] bool is_between_pipelines() const { return pipeline_.is_between_pipelines(); }
   void on_users_changed() { login_.on_users_changed(); }
+  void on_proxy_stopping() { client_.is_proxy_stopping = true; }
   // See Watcher::push_changes().
   bool push_changes(const node::ChangeRing& ring, std::size_t max_bytes, std::size_t& budget,
                     bool notify_progress) {

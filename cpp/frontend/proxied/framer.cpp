@@ -89,7 +89,7 @@ void Framer::flush() {
 void Framer::send(wire::FrameKind kind, std::optional<Bytes> state) {
   const bool has_output = kind == wire::FrameKind::kOutput;
   wire::encode({kind, has_output ? staged_.size() : 0, place_, was_waiting_,
-                std::exchange(errors_, 0), std::move(state)},
+                std::exchange(errors_, 0), std::move(state), is_login_outdated_},
                socket_.tail());
   if (has_output) staged_.move_to(socket_);
 }
@@ -99,9 +99,10 @@ void Framer::signal(wire::FrameKind kind) {
   if (!has_ended_) send(kind);
 }
 
-void Framer::end(wire::FrameKind kind, std::uint64_t acted_until) {
+void Framer::end(wire::FrameKind kind, BytesView reason, std::uint64_t acted_until) {
   was_waiting_ = std::max(acted_until, undecided_until_) <= place_.answered;
-  if (!std::exchange(has_ended_, true)) send(kind);
+  if (!std::exchange(has_ended_, true))
+    send(kind, reason.empty() ? std::nullopt : std::optional<Bytes>(reason));
   staged_.consume(staged_.size());
 }
 

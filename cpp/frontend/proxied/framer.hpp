@@ -9,6 +9,7 @@
 
 #include <deque>
 #include <optional>
+#include <utility>
 
 #include "frontend/blocking/blocker.hpp"
 #include "frontend/handler/parts.hpp"
@@ -29,6 +30,10 @@ class Framer {
   // The writes of earlier nodes may lie anywhere in the log until this position is answered.
   void set_undecided_until(std::uint64_t position) { undecided_until_ = position; }
   void set_awaits_fence(bool awaits) { awaits_fence_ = awaits; }
+  void set_login_outdated(bool is_outdated) {
+    is_frame_due_ |= std::exchange(is_login_outdated_, is_outdated) != is_outdated;
+  }
+  [[nodiscard]] bool is_login_outdated() const { return is_login_outdated_; }
 
   // Makes the next flush() send a frame.
   void renew() { is_frame_due_ = true; }
@@ -38,7 +43,7 @@ class Framer {
   void signal(wire::FrameKind kind);
   // Sends the last frame. The staged output and all later output are dropped.
   // The commands after `acted_until` have had no effect on this node.
-  void end(wire::FrameKind kind, std::uint64_t acted_until = UINT64_MAX);
+  void end(wire::FrameKind kind, BytesView reason = {}, std::uint64_t acted_until = UINT64_MAX);
   [[nodiscard]] std::size_t memory_bytes() const;
 
  private:
@@ -72,6 +77,7 @@ class Framer {
   bool is_state_outdated_ = false;
   bool is_tied_ = false;  // the last state that was captured cannot move
   bool awaits_fence_ = false;
+  bool is_login_outdated_ = false;
   bool was_waiting_ = false;
   bool has_ended_ = false;
 };

@@ -95,7 +95,7 @@ auto InputInDoubt::fate(std::uint64_t position, bool is_write) const -> Fate {
   if (position > hello_.sent) return Fate::kRuns;
   // A read that is not the last command may precede a write.
   if (!is_decidable_ && (is_write || position < hello_.sent)) return Fate::kUndecided;
-  if (position <= hello_.fatal || has_reply(position)) return Fate::kReplaced;
+  if (is_fatal(position) || has_reply(position)) return Fate::kReplaced;
   if (mutated(Mutant::kOvertakenWriteRuns)) return Fate::kRuns;
   return is_write && !saved_.empty() ? Fate::kReplaced : Fate::kRuns;
 }
@@ -116,7 +116,7 @@ kv::SavedReply InputInDoubt::take_reply() {
 void InputInDoubt::replace(std::uint64_t id, std::uint64_t position) {
   if (has_reply(position)) return void(replacements_.emplace(id, take_reply()));
   replacements_.emplace(
-      id, kv::Reply::error(position <= hello_.fatal ? kFatalCommandError : kOvertakenWriteError));
+      id, kv::Reply::error(is_fatal(position) ? kFatalCommandError : kOvertakenWriteError));
 }
 
 void InputInDoubt::on_read(std::uint64_t id, const kv::Command& command, Args args) {

@@ -65,6 +65,10 @@ class InputInDoubt {
   };
   using Replacement = std::variant<kv::SavedReply, kv::Reply, RepeatedRead>;
 
+  // A node has survived every command that precedes an applied write.
+  [[nodiscard]] bool is_fatal(std::uint64_t position) const {
+    return position <= hello_.fatal && saved_.empty();
+  }
   [[nodiscard]] bool has_changed(const RepeatedRead& read, BytesView key);
   void read_history(const node::ChangeRing& ring);
   [[nodiscard]] bool check(const RepeatedRead& read, kv::Reply& reply);

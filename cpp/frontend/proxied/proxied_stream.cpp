@@ -12,6 +12,13 @@ namespace kvcluster::frontend {
 
 using wire::FrameKind;
 
+namespace {
+
+constexpr BytesView kRefusedState = "the next node refused its login or state";
+constexpr BytesView kRefusedCommand = "the next node refused a command that may have been applied";
+
+}  // namespace
+
 std::optional<wire::StreamOffer> stream_offer(const NodeView& view) {
   if (applied_level(view) < kSixthLevel) return std::nullopt;
   const auto genesis = replica::decode_genesis(view.state()->genesis_payload());
@@ -30,12 +37,12 @@ ProxiedStream::ProxiedStream(const Context& context, wire::StreamHello hello)
   if (!offer) {
     give_up(FrameKind::kMoveOrEnd);
   } else if (offer->cluster != hello_.cluster) {
-    give_up(FrameKind::kEnd);
+    give_up(FrameKind::kEnd, "the node belongs to another cluster");
   }
 }
 
-void ProxiedStream::give_up(FrameKind kind) {
-  framer_.end(kind == FrameKind::kEnd && has_said_move_ ? FrameKind::kMoveOrEnd : kind);
+void ProxiedStream::give_up(FrameKind kind, BytesView reason) {
+  framer_.end(kind == FrameKind::kEnd && has_said_move_ ? FrameKind::kMoveOrEnd : kind, reason);
   client_.close(CloseReason::kNotResumed);
 }
 
@@ -62,7 +69,7 @@ void ProxiedStream::begin_command(std::size_t bytes) {
 auto ProxiedStream::admit(Args args) -> Admission {
   const bool is_own = !is_input_ && args[0] == wire::kStreamCommand;
   if (is_own && args.size() > 1) {
-    if (!restore_stream_state(args[1], client_)) give_up(FrameKind::kEnd);
+    if (!restore_stream_state(args[1], client_)) give_up(FrameKind::kEnd, kRefusedState);
     return Admission::kHandled;
   }
   if (is_own && phase_ == Phase::kRestoring) phase_ = Phase::kRestored;
@@ -103,12 +110,15 @@ void ProxiedStream::end_command(bool has_failed) {
       has_failed && (command_ == nullptr || !is_node_command(*command_, args_));
   command_ = nullptr;
   if (client_.is_closing() && is_outage(*client_.close_reason())) return;
-  if (!is_input_) return has_failed ? give_up(FrameKind::kEnd) : void();
+  if (!is_input_) return has_failed ? give_up(FrameKind::kEnd, kRefusedState) : void();
   begin_ = end_;
-  if (is_replayed()) return client_.transaction.active() ? void() : give_up(FrameKind::kEnd);
-  if (doubt_.has_reply(end_)) return give_up(FrameKind::kEnd);
+  if (is_replayed())
+    return client_.transaction.active() ? void() : give_up(FrameKind::kEnd, kRefusedState);
+  if (doubt_.has_reply(end_)) return give_up(FrameKind::kEnd, kRefusedCommand);
   if (was_refused && end_ <= hello_.sent && !doubt_.is_decidable())
-    return give_up(phase_ == Phase::kRunning ? FrameKind::kUndecided : FrameKind::kEnd);
+    return give_up(phase_ == Phase::kRunning ? FrameKind::kUndecided : FrameKind::kEnd,
+                   kRefusedCommand);
+  if (may_change_state_ && framer_.is_login_outdated()) login_rules_ = 0;
   framer_.end_command(
       client_.transaction.active() ? transaction_begin_ : end_, end_,
       may_change_state_ || has_failed || understood_kv_errors_ != client_.understands_kv_errors);
@@ -226,7 +236,7 @@ bool ProxiedStream::prepare(std::uint64_t id, Mode mode) {
   if (fate == Fate::kUndecided) {
     give_up(FrameKind::kUndecided);
   } else if (doubt_.has_reply(end_) && !doubt_.may_take_reply(end_)) {
-    give_up(FrameKind::kEnd);
+    give_up(FrameKind::kEnd, kRefusedCommand);
   } else {
     doubt_.replace(id, end_);
   }
@@ -261,7 +271,17 @@ void ProxiedStream::on_outage() {
   framer_.signal(FrameKind::kMove);
 }
 
+// The stream stays logged in, as in Redis, but a move would repeat its login.
+void ProxiedStream::check_login() {
+  const AccessControl& access = context_.parts.access;
+  if (std::exchange(login_rules_, access.login_rules()) == access.login_rules()) return;
+  const bool is_valid = client_.password ? access.check_password(client_.user, *client_.password)
+                                         : access.allows_anonymous();
+  framer_.set_login_outdated(client_.authenticated && !is_valid);
+}
+
 void ProxiedStream::flush() {
+  check_login();
   // A subscriber must learn of the move, even if it sends nothing more.
   if (hello_.place.ends_at_move && phase_ == Phase::kRunning && doubt_.undecided_until() <= begin_)
     client_.close(CloseReason::kNotResumed);
@@ -271,7 +291,9 @@ void ProxiedStream::flush() {
 void ProxiedStream::end(CloseReason reason) {
   // The input that this node has not parsed may include a command that an earlier node has run.
   if (begin_ < hello_.sent) acted_until_ = std::max(acted_until_, hello_.sent);
-  framer_.end(is_outage(reason) ? FrameKind::kMoveOrEnd : FrameKind::kEnd,
+  BytesView text = reason == CloseReason::kNotResumed ? wire::kTiedToNode : describe(reason);
+  if (reason == CloseReason::kQuit || reason == CloseReason::kHangUp) text = {};
+  framer_.end(is_outage(reason) ? FrameKind::kMoveOrEnd : FrameKind::kEnd, text,
               std::max(acted_until_, attempt_ ? end_ : 0));
 }
 

@@ -78,7 +78,8 @@ class ProxiedStream final : StreamHooks {
   [[nodiscard]] bool is_replayed() const { return end_ <= hello_.place.answered; }
   [[nodiscard]] bool is_first_unanswered() const { return begin_ == hello_.place.answered; }
   // Ends the stream without another reply.
-  void give_up(wire::FrameKind kind);
+  void give_up(wire::FrameKind kind, BytesView reason = {});
+  void check_login();
 
   const Context context_;
   NodeView& view_ = context_.parts.view;
@@ -98,6 +99,8 @@ class ProxiedStream final : StreamHooks {
   std::optional<std::uint64_t> attempt_;  // the request of a blocking write, until it finds nothing
   const kv::Command* command_ = nullptr;  // set from may_run() to end_command(), like args_
   Args args_;
+  // AccessControl::login_rules() at the last check_login(), or 0 if another check is due.
+  std::uint64_t login_rules_ = context_.parts.access.login_rules();
   bool is_input_ = false;  // the current command is the client's
   bool may_change_state_ = false;
   bool understood_kv_errors_ = false;  // before the current command

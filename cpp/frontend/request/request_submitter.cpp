@@ -123,7 +123,9 @@ kv::Reply RequestSubmitter::resolve(replica::Completion&& completion,
   // A read returns LOADING on a node that needs repair. From a write, it is a script's own error.
   if (auto* const error = std::get_if<kv::ErrorReply>(&reply.value);
       error != nullptr && replied && !waiting.is_write && is_visible(waiting)) {
-    if (!waiting.is_script) report_outage(error->text, reply.limit);
+    // Any other error, such as that of an expired backup, concerns only this client.
+    if (!waiting.is_script && is_retryable(error->text) && view_.status().hash_status.diverged)
+      report_outage(error->text, reply.limit);
     check_loading(error->text, /*is_write=*/false);
   }
   if (waiting.kind == ReplyKind::kTransformed) {

@@ -81,10 +81,11 @@ struct ClientState {
   // Whether the credentials are known to have been valid at or after the login. Until then, every
   // request checks that they have not changed.
   bool login_confirmed = false;
-  std::uint64_t first_reply = 0;  // the reply number of the first command under this login
-  bool is_stream = false;         // of a proxy, which repeats the login after a move
-  std::optional<Bytes> password;  // of the login, kept only for a stream
-  std::string name;               // CLIENT SETNAME
+  std::uint64_t first_reply = 0;   // the reply number of the first command under this login
+  bool is_stream = false;          // of a proxy, which repeats the login after a move
+  bool is_proxy_stopping = false;  // its worker could not record another job
+  std::optional<Bytes> password;   // of the login, kept only for a stream
+  std::string name;                // CLIENT SETNAME
   std::string library_name;
   std::string library_version;
 

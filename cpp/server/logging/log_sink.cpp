@@ -11,18 +11,13 @@
 #include <cstring>
 #include <utility>
 
+#include "net/standard_error.hpp"
+
 namespace kvcluster::server {
 namespace {
 
 constexpr int kPollIntervalMs = 50;
 constexpr auto kShutdownFlushTimeout = std::chrono::milliseconds(500);
-
-// Reopens standard error in non-blocking mode, because a write to a terminal or a shared pipe can
-// block even after poll() succeeds. If it cannot be reopened (a socket), it is used as is.
-int open_stderr() {
-  const int fd = ::open("/proc/self/fd/2", O_WRONLY | O_APPEND | O_NONBLOCK | O_NOCTTY | O_CLOEXEC);
-  return fd < 0 ? STDERR_FILENO : fd;
-}
 
 // After `> log 2>&1`, the standard streams have their own offset in the log file, and would
 // overwrite its lines. This makes them append too.
@@ -43,7 +38,7 @@ int open_file(const std::string& path) {
 }  // namespace
 
 Result<std::shared_ptr<LogSink>> LogSink::open(std::string path) {
-  const int descriptor = path.empty() ? open_stderr() : open_file(path);
+  const int descriptor = path.empty() ? net::open_standard_error() : open_file(path);
   if (descriptor < 0) {
     return fail(ErrorCode::kIo, "cannot open the log file " + path + ": " + std::strerror(errno));
   }

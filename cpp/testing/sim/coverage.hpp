@@ -128,6 +128,7 @@ namespace kvcluster::sim {
   X(StreamResumed, "a proxy continued a stream on a new connection")          \
   X(StreamError, "a command got an error instead of continuing after a move") \
   X(StreamClosed, "a proxy closed a connection after a failure")              \
+  X(StreamEnded, "a stopping proxy ended a connection without a doubt")       \
   X(StreamReleased, "a stream exceeded the memory budget of its proxy")       \
   X(StateHashesCompared, "state checksums were compared")
 

@@ -31,6 +31,7 @@ class ProxyTest : public ::testing::Test, Ports {
     Bytes to_node{};  // on the current connection
     Bytes to_client{};
     bool is_connecting = false;
+    bool is_half_closed = false;  // toward the node
     bool is_closed = false;
     bool has_hung_up = false;
   };
@@ -50,6 +51,18 @@ class ProxyTest : public ::testing::Test, Ports {
       proxy.tick(now);
       finish_connecting();
     }
+  }
+  // Lets time pass without a check.
+  void wait(Duration length) {
+    for (const Instant end = now + length; now < end;) {
+      now += kWakeDelay;
+      if (std::exchange(is_wake_due, false)) proxy.on_wake(now);
+    }
+  }
+  // Returns at the last moment at which the proxy accepts clients.
+  void begin_stop() {
+    proxy.stop(now);
+    wait(milliseconds(290));
   }
   void finish_connecting() {
     for (auto& [id, peer] : peers) {
@@ -98,6 +111,8 @@ class ProxyTest : public ::testing::Test, Ports {
   std::array<Node, 3> nodes;
   std::map<ClientId, Peer> peers;
   std::vector<std::string> lines;
+  std::size_t unsent = 0;
+  bool is_wake_due = false;
   Proxy proxy{{Bytes(16, 'p'), {{{"a", 1}, 2}, {{"b", 1}, 2}, {{"c", 1}, 2}}, 100}, *this, now};
 
  private:
@@ -119,6 +134,11 @@ class ProxyTest : public ::testing::Test, Ports {
     peers[id].to_node += bytes;
   }
   void send_to_client(ClientId id, BytesView bytes) override { open_peer(id).to_client += bytes; }
+  void end_input(ClientId id) override {
+    EXPECT_FALSE(std::exchange(open_peer(id).is_half_closed, true));
+  }
+  void wake_soon() override { is_wake_due = true; }
+  [[nodiscard]] std::size_t unsent_bytes() const override { return unsent; }
   void close(ClientId id) override { open_peer(id).is_closed = true; }
   bool has_hung_up(ClientId id) override { return peers[id].has_hung_up; }
   void check(NodeIndex /*node*/) override {}
@@ -306,7 +326,7 @@ TEST_F(ProxyTest, LargestStreamOverTheBudgetCannotMoveUntilItIsAnswered) {
   expect_dropped(large, "it had too much data in flight");
   EXPECT_EQ(small.node, 1);
   EXPECT_EQ(answered.node, 1);
-  proxy.on_client_end(small.id, /*is_reset=*/true);
+  proxy.on_client_end(small.id, /*is_reset=*/true, now);
   EXPECT_EQ(proxy.held_bytes(), 0U);
 }
 
@@ -336,7 +356,7 @@ TEST_F(ProxyTest, RefusalReachesANewClientButIsNoReplyAfterAMove) {
   EXPECT_EQ(fresh.to_client, "-ERR full\r\n");
   signal(moved, FrameKind::kMove);
   proxy.on_node_input(moved.id, "-ERR full\r\n", now);
-  expect_dropped(moved, "the next node refused it: ERR full");
+  expect_dropped(moved, "its node refused it: ERR full");
   EXPECT_EQ(moved.to_client, "");
 }
 
@@ -344,7 +364,7 @@ TEST_F(ProxyTest, RefusedStateIsCountedAndLogged) {
   Peer& peer = open();
   signal(peer, FrameKind::kMove);
   signal(peer, FrameKind::kEnd);
-  expect_dropped(peer, "its login or state was refused");
+  expect_dropped(peer, "the next node did not continue it");
 }
 
 TEST_F(ProxyTest, MalformedFrameClosesItsConnection) {
@@ -358,14 +378,14 @@ TEST_F(ProxyTest, IdleSubscriberClosesAtAMove) {
   proxy.on_node_input(peer.id, frame_bytes({.place = {1, 1, Index(1), false, true}}), now);
   kill(0);
   run();
-  expect_dropped(peer, "a subscription or a cache cannot move");
+  expect_dropped(peer, "its subscription, cache, backup or large WATCH cannot move");
 }
 
 TEST_F(ProxyTest, NoOtherNodeGetsTheInputOfAClientThatHasHungUp) {
   Peer& half_closed = open("bc");
   Peer& unread = open("b");
   Peer& fencing = open("b");
-  proxy.on_client_end(half_closed.id, /*is_reset=*/false);
+  proxy.on_client_end(half_closed.id, /*is_reset=*/false, now);
   answer(half_closed, 2, "reply");
   EXPECT_EQ(half_closed.to_client, "reply");
   unread.has_hung_up = true;
@@ -373,7 +393,7 @@ TEST_F(ProxyTest, NoOtherNodeGetsTheInputOfAClientThatHasHungUp) {
   run(seconds(1));
   EXPECT_TRUE(half_closed.is_closed && unread.is_closed);
   ASSERT_EQ(fencing.node, 1);
-  proxy.on_client_end(fencing.id, /*is_reset=*/false);
+  proxy.on_client_end(fencing.id, /*is_reset=*/false, now);
   EXPECT_TRUE(fencing.is_closed);
 }
 
@@ -406,6 +426,153 @@ TEST_F(ProxyTest, InputThatWasAbandonedDuringAPauseOfTheProxyIsDropped) {
   EXPECT_TRUE(before_tick.is_closed && after_tick.is_closed);
   EXPECT_THAT(patient.to_node, EndsWith("ab"));
   EXPECT_THAT(later.to_node, EndsWith("ab"));
+}
+
+TEST_F(ProxyTest, ResultDoesNotDependOnWhereTheNodesOutputIsSplit) {
+  const Bytes frame = frame_bytes({.place = answered_to(1), .state = "redis-py"}, "-ERR a-b\r\n");
+  for (const Bytes& bytes : {frame, Bytes("-ERR a-b\r\n")}) {
+    for (std::size_t split = 1; split < bytes.size(); ++split) {
+      Peer& peer = accept();
+      send(peer, "a");
+      proxy.on_node_input(peer.id, bytes.substr(0, split), now);
+      proxy.on_node_input(peer.id, bytes.substr(split), now);
+      EXPECT_EQ(peer.to_client, "-ERR a-b\r\n") << split;
+      EXPECT_EQ(peer.is_closed, bytes != frame) << split;
+    }
+  }
+}
+
+TEST_F(ProxyTest, ClientThatIsKilledBeforeItsFirstFrameMovesNoOther) {
+  Peer& other = open();
+  Peer& killed = accept();
+  send(killed, "a");
+  proxy.on_node_end(killed.id, now, /*is_final=*/true);
+  expect_dropped(killed, "its node has closed it");
+  run();
+  EXPECT_FALSE(hello_in(other.to_node).is_resumed);
+}
+
+TEST_F(ProxyTest, LostLinkCountsAgainstACommandOnlyIfItsNodeHasFailed) {
+  for (const bool restarts : {false, true}) {
+    Peer& peer = open("b");
+    for (int loss = 0; loss < 2; ++loss) {
+      proxy.on_link_lost(peer.id, now);
+      nodes[0].offer->run_id += restarts ? 1 : 0;
+      run();
+      answer(peer, 1);
+    }
+    EXPECT_EQ(hello_in(peer.to_node).fatal, restarts ? 2U : 0U);
+  }
+}
+
+TEST_F(ProxyTest, LogHasTheNodesReasonAndCountsItsRepetitions) {
+  signal(open(), FrameKind::kEnd);
+  EXPECT_THAT(lines, ::testing::Not(Contains(HasSubstr("closed"))));
+  const Bytes end = frame_bytes({.kind = FrameKind::kEnd, .place = answered_to(1), .state = "x\a"});
+  for (int i = 0; i < 3; ++i) proxy.on_node_input(open().id, end, now);
+  EXPECT_EQ(lines.back(), "closed a connection, because x?");
+  run(seconds(10));
+  EXPECT_EQ(lines.back(), "closed a connection, because x? (2 more)");
+}
+
+TEST_F(ProxyTest, UnsentOutputMakesLargeRepliesPassAndFinallyExhaustsTheMemory) {
+  Peer& reader = open("b");
+  Peer& writer = open("b");
+  const Bytes frame = frame_bytes({.place = answered_to(2)}, "large");
+  proxy.on_node_input(reader.id, frame.substr(0, frame.size() - 2), now);
+  EXPECT_EQ(reader.to_client, "");
+  unsent = 200;
+  proxy.on_node_input(reader.id, "g", now);
+  EXPECT_EQ(reader.to_client, "larg");
+  send(writer, "c");
+  EXPECT_EQ(proxy.counters().released, 1U);
+  EXPECT_FALSE(proxy.is_out_of_memory());
+  unsent = 299;
+  EXPECT_TRUE(proxy.is_out_of_memory());
+  proxy.evict(writer.id, now);
+  expect_dropped(writer, "it held the most data");
+  EXPECT_FALSE(proxy.is_out_of_memory());
+}
+
+TEST_F(ProxyTest, StopEndsAConnectionAfterItsWholePipeline) {
+  Peer& idle = open();
+  Peer& busy = open();
+  begin_stop();
+  EXPECT_TRUE(proxy.accepts_clients(now));
+  send(busy, "b");
+  wait(milliseconds(10));
+  EXPECT_FALSE(proxy.accepts_clients(now));
+  expect_dropped(idle, "the proxy is stopping");
+  answer(busy, 2, "1");
+  wait(milliseconds(30));
+  EXPECT_EQ(busy.to_client, "") << "the client would start another pipeline";
+  send(busy, "c");
+  EXPECT_EQ(busy.to_client, "1");
+  wait(milliseconds(200));
+  answer(busy, 3, "2");
+  wait(milliseconds(10));
+  EXPECT_TRUE(busy.is_closed);
+  EXPECT_EQ(busy.to_client, "12");
+  EXPECT_EQ(proxy.counters().ended, 2U);
+  EXPECT_EQ(proxy.counters().closed, 0U);
+}
+
+TEST_F(ProxyTest, StopLetsTheNodeEndABlockedOrPassedThroughConnection) {
+  Peer& blocked = open("b");
+  proxy.on_node_input(blocked.id, frame_bytes({.place = answered_to(1), .is_waiting = true}), now);
+  Peer& plain = accept();
+  send(plain, "tls", /*is_encrypted=*/true);
+  begin_stop();
+  wait(milliseconds(10));
+  for (Peer* const peer : {&blocked, &plain}) {
+    EXPECT_TRUE(peer->is_half_closed && !proxy.wants_input(peer->id));
+    peer == &plain ? proxy.on_node_input(peer->id, "late", now) : answer(*peer, 2, "late");
+    proxy.on_node_end(peer->id, now, /*is_final=*/true);
+    EXPECT_EQ(peer->to_client, "late");
+  }
+  EXPECT_EQ(proxy.counters().ended, 2U);
+}
+
+TEST_F(ProxyTest, StopWaitsOneSecondForAPauseAndReportsAMissingReply) {
+  Peer& peer = open("b");
+  begin_stop();
+  wait(seconds(1));
+  EXPECT_TRUE(proxy.wants_input(peer.id));
+  wait(milliseconds(10));
+  EXPECT_TRUE(peer.is_half_closed && !peer.is_closed);
+  wait(milliseconds(600));
+  expect_dropped(peer, "the proxy is stopping. An unanswered command may have run");
+  EXPECT_EQ(proxy.counters().closed, 1U);
+}
+
+TEST_F(ProxyTest, StreamMovesDuringAStop) {
+  Peer& peer = open("b");
+  begin_stop();
+  wait(milliseconds(100));
+  kill(0);
+  proxy.on_link_lost(peer.id, now);
+  run();
+  answer(peer, 2, "saved");
+  wait(milliseconds(50));
+  EXPECT_TRUE(peer.is_closed);
+  EXPECT_EQ(peer.to_client, "saved");
+}
+
+TEST_F(ProxyTest, OutdatedLoginEndsOnlyAStreamThatCouldMove) {
+  Peer& outdated = open("b");
+  Peer& subscriber = open("b");
+  Peer& renewed = open("b");
+  for (const Peer* peer : {&outdated, &subscriber, &renewed}) {
+    const wire::StreamPlace place{2, 2, Index(1), false, peer == &subscriber};
+    proxy.on_node_input(peer->id, frame_bytes({.place = place, .is_login_outdated = true}, "1"),
+                        now);
+  }
+  send(renewed, "c");
+  answer(renewed, 3, "2");
+  wait(seconds(2));
+  expect_dropped(outdated, "its node would no longer accept its login");
+  EXPECT_EQ(outdated.to_client + subscriber.to_client + renewed.to_client, "1112");
+  EXPECT_FALSE(subscriber.is_closed || renewed.is_closed || is_wake_due);
 }
 
 TEST_F(ProxyTest, StreamContinuesInItsClusterIfAnotherOneTakesTheAddress) {

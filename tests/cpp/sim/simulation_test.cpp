@@ -58,7 +58,8 @@ TEST(Simulation, CheckedSeedsReachRarePaths) {
         Path::kTimeExceeded,       Path::kMemoryExceeded,    Path::kSizeExceeded,
         Path::kTransactionAborted, Path::kWriteTransaction,  Path::kReadTransaction,
         Path::kDryRunCompared,     Path::kDryRunReplaced,    Path::kPopWoken,
-        Path::kMessageDelivered,   Path::kSnapshotContinued, Path::kStreamResumed}) {
+        Path::kMessageDelivered,   Path::kSnapshotContinued, Path::kStreamResumed,
+        Path::kStreamEnded}) {
     while (coverage.count(path) == 0 && seed < kLastSeed) {
       coverage.add(simulate(options_for(++seed)).coverage);
     }

@@ -77,6 +77,7 @@ Task ProxiedWorkloads::consume(RespClient& client, Bytes queue) {
     ++unanswered_pops_[queue];
     Response response = co_await client.listen(kMaxPause);
     if (!response.reply) client.disconnect();
+    if (!response.reply && connection->has_ended_without_doubt()) --unanswered_pops_[queue];
     if (!response.reply || response.is_error("APPLIED")) continue;
     --unanswered_pops_[queue];
     if (response.is_nil() && now() - sent < std::chrono::seconds(timeout) * 9 / 10)

@@ -2,7 +2,8 @@
 //
 // An acknowledged write is applied once and in order, and a write that got an error never is. A
 // read sees exactly the earlier writes. A transaction commits if and only if its watched list is
-// unchanged. The database, the name and an open transaction last as long as the connection.
+// unchanged. The database, the name and an open transaction last as long as the connection. A
+// planned stop of the proxy applies no unanswered write, unless the proxy reports a failure.
 #include <fmt/ranges.h>
 
 #include <algorithm>
@@ -65,7 +66,7 @@ Task ProxiedWorkloads::send_pipelines(RespClient& client) {
   Random& random = client.random();
   for (;;) {
     co_await client.sleep_up_to(std::chrono::milliseconds(500));
-    connect(client);
+    const auto connection = connect(client);
     Session session{unique_value()};
     for (bool is_first = true; client.is_open(); is_first = false) {
       if (!is_first && random.chance(2, 3))
@@ -88,6 +89,10 @@ Task ProxiedWorkloads::send_pipelines(RespClient& client) {
         const Response response = co_await client.listen(kMaxPause);
         if (!response.reply && client.is_open())
           client.report(Check::kProxy, "the pause never ends");
+        if (!response.reply && connection->has_ended_without_doubt()) {
+          session.queued.reset();
+          set_unknown({});
+        }
         if (!response.reply || response.is_error("APPLIED")) {
           client.disconnect();
           break;

@@ -10,11 +10,7 @@ constexpr std::uint64_t kFirstProxiedNumber = 1000;  // above those of the other
 }  // namespace
 
 ProxiedWorkloads::ProxiedWorkloads(World& world, const Hosts& hosts, Pause pause)
-    : world_(world),
-      hosts_(hosts),
-      pause_(std::move(pause)),
-      proxy_(world, hosts, world.profile.nodes, Link::kSharesFaults,
-             random_stream(world.seed, Stream::kClients, kFirstProxiedNumber - 1)) {
+    : world_(world), hosts_(hosts), pause_(std::move(pause)) {
   const auto new_client = [this]() -> RespClient& {
     return clients_.emplace_back(world_, hosts_, kFirstProxiedNumber + clients_.size());
   };
@@ -24,12 +20,28 @@ ProxiedWorkloads::ProxiedWorkloads(World& world, const Hosts& hosts, Pause pause
     tasks_.push_back(consume(new_client(), queue));
   tasks_.push_back(take_locks(new_client()));
   tasks_.push_back(give_up(new_client()));
+  tasks_.push_back(restart_proxies(new_client()));
+}
+
+// Half of the runs keep their proxy, so that their connections last through many faults.
+Task ProxiedWorkloads::restart_proxies(RespClient& timer) {
+  if (timer.random().chance(1, 2)) co_return;
+  for (;;) {
+    co_await timer.sleep(std::chrono::seconds(2));
+    co_await timer.sleep(pause_(timer.random(), std::chrono::seconds(10)));
+    if (!proxies_.empty()) proxies_.back().shut_down();
+  }
 }
 
 std::shared_ptr<SimulatedProxy::Connection> ProxiedWorkloads::connect(RespClient& client) {
+  if (proxies_.empty() || !proxies_.back().accepts_clients()) {
+    const std::uint64_t number = 2 * kFirstProxiedNumber + proxies_.size();
+    proxies_.emplace_back(world_, hosts_, world_.profile.nodes, Link::kSharesFaults,
+                          random_stream(world_.seed, Stream::kClients, number));
+  }
   std::shared_ptr<SimulatedProxy::Connection> connection;
   client.connect_with([&](std::function<void()> on_change) {
-    connection = proxy_.open(std::move(on_change));
+    connection = proxies_.back().open(std::move(on_change));
     return connection;
   });
   return connection;
@@ -49,13 +61,16 @@ const Host* ProxiedWorkloads::newest_host() const {
 
 void ProxiedWorkloads::stop() {
   for (RespClient& client : clients_) client.stop();
-  proxy_.stop();
-  const proxy::Counters& counters = proxy_.decisions().counters();
-  for (const auto& [count, path] : {std::pair(counters.resumed, Path::kStreamResumed),
-                                    std::pair(counters.errors, Path::kStreamError),
-                                    std::pair(counters.closed, Path::kStreamClosed),
-                                    std::pair(counters.released, Path::kStreamReleased)}) {
-    for (std::uint64_t i = 0; i < count; ++i) world_.coverage.hit(path);
+  for (SimulatedProxy& each : proxies_) {
+    each.stop();
+    const proxy::Counters& counters = each.decisions().counters();
+    for (const auto& [count, path] : {std::pair(counters.resumed, Path::kStreamResumed),
+                                      std::pair(counters.errors, Path::kStreamError),
+                                      std::pair(counters.closed, Path::kStreamClosed),
+                                      std::pair(counters.ended, Path::kStreamEnded),
+                                      std::pair(counters.released, Path::kStreamReleased)}) {
+      for (std::uint64_t i = 0; i < count; ++i) world_.coverage.hit(path);
+    }
   }
 }
 

@@ -40,6 +40,8 @@ class ProxiedWorkloads {
 
   [[nodiscard]] Instant now() const { return world_.scheduler.now(); }
   [[nodiscard]] Bytes unique_value() { return fmt::format("p{}:", ++last_value_); }
+  Task restart_proxies(RespClient& timer);
+  // Starts the next proxy if the last one accepts no more clients.
   std::shared_ptr<SimulatedProxy::Connection> connect(RespClient& client);
   // Returns a healthy node that has applied all committed entries, or nullptr.
   [[nodiscard]] const Host* newest_host() const;
@@ -62,7 +64,7 @@ class ProxiedWorkloads {
   World& world_;
   const Hosts& hosts_;
   Pause pause_;
-  SimulatedProxy proxy_;
+  std::deque<SimulatedProxy> proxies_;  // all but the last one are stopping or have stopped
   std::deque<RespClient> clients_;
   std::vector<Task> tasks_;
   std::uint64_t last_value_ = 0;

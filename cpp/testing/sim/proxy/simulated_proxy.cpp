@@ -53,6 +53,27 @@ void SimulatedProxy::log(std::string_view line) {
   if (world_.trace.with_timeline()) world_.trace.record(now() - kOrigin, 0, "proxy", Bytes(line));
 }
 
+// --- a planned stop ---
+
+void SimulatedProxy::shut_down() {
+  log("stopping");
+  proxy_.stop(now());
+  for (const auto& link : links_) link->announce_stop();
+}
+
+void SimulatedProxy::wake_soon() {
+  if (is_stopped_ || std::exchange(is_wake_due_, true)) return;
+  world_.scheduler.call_at(now() + proxy::kWakeDelay, 0, [this] {
+    is_wake_due_ = false;
+    proxy_.on_wake(now());
+    if (accepts_clients() || !connections_.empty()) return;
+    stop();
+    close_unused_links();
+  });
+}
+
+void SimulatedProxy::end_input(ClientId client) { connections_.at(client)->channel_->end_output(); }
+
 // --- checks of the nodes ---
 
 void SimulatedProxy::tick() {
@@ -134,6 +155,7 @@ void SimulatedProxy::connect(ClientId client, NodeIndex node) {
       connection->attached_at_ = now();
       connection->link_ = links_.back();
       connection->channel_ = std::make_unique<Channel>(*this, *links_.back(), connection->id_);
+      if (proxy_.is_stopping()) links_.back()->announce_stop();
     }
     proxy_.on_connected(connection->id_, {outcome, "refused", now()}, now());
     read_client(*connection);
@@ -213,7 +235,7 @@ void SimulatedProxy::Channel::on_data(BytesView bytes) {
 
 void SimulatedProxy::Channel::on_end() {
   shared_.is_closed ? proxy_.proxy_.on_link_lost(client_, proxy_.now())
-                    : proxy_.proxy_.on_node_end(client_, proxy_.now());
+                    : proxy_.proxy_.on_node_end(client_, proxy_.now(), is_final());
 }
 
 // --- clients ---
@@ -233,7 +255,7 @@ void SimulatedProxy::read_client(Connection& connection) {
   }
   if (!connection.has_hung_up_ || std::exchange(connection.is_hang_up_read_, true)) return;
   connection.channel_->end_output();
-  proxy_.on_client_end(connection.id_, /*is_reset=*/random_.chance(1, 2));
+  proxy_.on_client_end(connection.id_, /*is_reset=*/random_.chance(1, 2), now());
 }
 
 void SimulatedProxy::send_to_client(ClientId client, BytesView bytes) {
@@ -246,6 +268,8 @@ void SimulatedProxy::send_to_client(ClientId client, BytesView bytes) {
 void SimulatedProxy::close(ClientId client) {
   const std::shared_ptr<Connection> connection = std::move(connections_.extract(client).mapped());
   connection->is_closed_ = true;
+  const std::uint64_t ended = proxy_.counters().ended;
+  connection->has_ended_without_doubt_ = std::exchange(ended_, ended) != ended;
   connection->notify();
 }
 

@@ -36,6 +36,9 @@ class SimulatedProxy final : proxy::Ports {
     const auto node = proxy_.chooser().node_in_use();
     return node ? order_[*node] : 0;
   }
+  // Has the effect of SIGTERM.
+  void shut_down();
+  [[nodiscard]] bool accepts_clients() const { return proxy_.accepts_clients(now()); }
   // Ends the checks of the nodes.
   void stop() { is_stopped_ = true; }
 
@@ -72,10 +75,13 @@ class SimulatedProxy final : proxy::Ports {
   void connect(proxy::ClientId client, proxy::NodeIndex node) override;
   void disconnect(proxy::ClientId client) override;
   void send_to_node(proxy::ClientId client, BytesView bytes) override;
+  void end_input(proxy::ClientId client) override;
   void send_to_client(proxy::ClientId client, BytesView bytes) override;
   void close(proxy::ClientId client) override;
   bool has_hung_up(proxy::ClientId client) override;
   void check(proxy::NodeIndex node) override;
+  void wake_soon() override;
+  [[nodiscard]] std::size_t unsent_bytes() const override { return 0; }
   void log(std::string_view line) override;
 
   World& world_;
@@ -88,6 +94,8 @@ class SimulatedProxy final : proxy::Ports {
   std::vector<std::shared_ptr<SharedLink>> links_;  // the newest one is last
   std::map<proxy::ClientId, std::shared_ptr<Connection>> connections_;
   proxy::ClientId last_id_ = 0;
+  std::uint64_t ended_ = 0;  // proxy::Counters::ended at the last close
+  bool is_wake_due_ = false;
   bool is_stopped_ = false;
 };
 
@@ -135,6 +143,8 @@ class SimulatedProxy::Connection final : public ClientEnd,
   [[nodiscard]] Bytes& received() override { return received_; }
   [[nodiscard]] bool has_ended() const override { return is_closed_ || has_hung_up_; }
 
+  // Returns true if the proxy has ended it, and claims that no unanswered command has run.
+  [[nodiscard]] bool has_ended_without_doubt() const { return has_ended_without_doubt_; }
   // The time at which the proxy last connected it to a node.
   [[nodiscard]] Instant attached_at() const { return attached_at_; }
   // The same for the node that sent its last reply.
@@ -161,6 +171,7 @@ class SimulatedProxy::Connection final : public ClientEnd,
   Instant sent_at_{};
   bool has_hung_up_ = false;
   bool is_hang_up_read_ = false;
+  bool has_ended_without_doubt_ = false;
   bool is_closed_ = false;
 };
 

@@ -23,6 +23,7 @@ TEST_F(Closing, StreamThatReliesOnItsNodeGetsItsAppliedWritesAndThenCloses) {
     send(user, "INCR k");
     EXPECT_EQ(move(user), "1");
     expect_end(user);
+    EXPECT_EQ(user.reason, wire::kTiedToNode);
     EXPECT_EQ(call("GET k"), "1");
   }
 }
@@ -86,7 +87,29 @@ TEST_F(Closing, RetiredPasswordEndsTheStream) {
   advance(std::chrono::seconds(1));
   EXPECT_EQ(replies(user), "");
   expect_end(user);
+  EXPECT_EQ(user.reason, "the next node refused its login or state");
   EXPECT_EQ(call("GET k"), "nil");
+}
+
+TEST_F(Closing, FramesSayWhetherTheNodeWouldStillAcceptTheLogin) {
+  Proxied& named = open("AUTH ann pw");
+  Proxied& anonymous = open();
+  const auto is_outdated = [this](Proxied& user) {
+    EXPECT_EQ(call(user, "PING"), "PONG");
+    return user.stream.is_login_outdated();
+  };
+  call("ACL SETUSER ann >new");
+  EXPECT_FALSE(is_outdated(named));
+  call("ACL SETUSER ann <pw");
+  EXPECT_TRUE(is_outdated(named));
+  call(named, "AUTH ann new");
+  EXPECT_FALSE(is_outdated(named));
+  call("ACL SETUSER ann off");
+  EXPECT_TRUE(is_outdated(named));
+  EXPECT_FALSE(is_outdated(anonymous));
+  options.password = "secret";
+  clients.options_changed();
+  EXPECT_TRUE(is_outdated(anonymous));
 }
 
 TEST_F(Closing, AppliedWriteIsNeverReportedAsRefused) {

@@ -391,6 +391,16 @@ TEST_F(InFlight, CommandThatTwoFailedNodesWereRunningIsNotGivenToAThird) {
   EXPECT_EQ(call(user, "INCR k"), "2");
 }
 
+TEST_F(InFlight, CommandBeforeAnAppliedWriteHasKilledNoNode) {
+  lose(user, "WATCH w; MULTI; INCR k; EXEC");
+  user.stream.on_node_lost();
+  begin_move(user);
+  holds_requests = true;
+  for (run(); user.stream.is_waiting(); replies(user)) release_one();
+  user.stream.on_node_lost();
+  EXPECT_EQ(move(user), "OK OK QUEUED [1]");
+}
+
 TEST_F(InFlight, WaitingIsNotRunning) {
   EXPECT_EQ(call(user, "BLPOP q 0"), "");
   for (int i = 0; i < 3; ++i) {
@@ -428,10 +438,39 @@ TEST_F(InFlight, IndexThatNoNodeHasReachedCausesNoMove) {
     Proxied& reader = open(Bytes("READONLY; KV.MININDEX ") + index);
     holds_requests = true;
     lose(reader, "GET k");
-    complete(Outcome::kReplied, kv::Reply::error("TRYAGAIN this node is behind"));
+    complete(Outcome::kRefused, kv::Reply::error("TRYAGAIN this node is behind"));
     release();
     replies(reader);
     EXPECT_EQ(reader.signal, signal) << index;
+  }
+}
+
+TEST_F(InFlight, ErrorReplyCausesAMoveOnlyIfTheNodeHasDiverged) {
+  for (const bool has_diverged : {false, true}) {
+    Proxied& reader = open();
+    holds_requests = true;
+    lose(reader, "GET k");
+    view.node_status.hash_status.diverged = has_diverged;
+    complete(Outcome::kReplied, kv::Reply::error("TRYAGAIN later"));
+    release();
+    replies(reader);
+    EXPECT_EQ(reader.signal, has_diverged ? FrameKind::kMove : FrameKind::kOutput);
+  }
+}
+
+TEST_F(InFlight, ResultDoesNotDependOnWhereTheProxysOutputIsSplit) {
+  for (std::size_t split = 1, size = 2; split < size; ++split) {
+    Proxied& each = open("CLIENT SETNAME a-b; SET k 0; WATCH w; MULTI; INCR k");
+    lose(each, "EXEC");
+    send(each, "CLIENT GETNAME");
+    begin_move(each);
+    size = each.socket->input.size();
+    const Bytes rest = each.socket->input.substr(split);
+    each.socket->input.resize(split);
+    const std::string first = replies(each);
+    each.socket->input += rest;
+    each.socket->is_input_due = true;
+    ASSERT_THAT(first + replies(each), MatchesRegex(R"(\[1\] ?a-b)")) << split;
   }
 }
 

@@ -17,6 +17,7 @@ struct Proxied {
   TestClient client{};           // only collects the output
   // The last frame that was not output.
   wire::FrameKind signal = wire::FrameKind::kOutput;
+  Bytes reason{};  // of that frame
   std::uint64_t errors = 0;
 };
 
@@ -75,6 +76,7 @@ class ProxiedTest : public ClientsTest {
       const FrameKind kind = proxied.stream.receive(rest, progress, view.time).value();
       if (kind != FrameKind::kOutput) proxied.signal = kind;
     }
+    proxied.reason += progress.reason;
     proxied.errors += progress.errors;
     proxied.client.received = progress.output;
     return replies(proxied.client);

@@ -63,7 +63,7 @@ TEST_F(ProxyLinkTest, EachChannelIsAClientWithItsOwnAddress) {
   const std::size_t begin = info.find(" addr=proxy:") + 6;
   EXPECT_EQ(ask(second, "CLIENT KILL ADDR " + info.substr(begin, info.find(' ', begin) - begin)),
             ":1\r\n");
-  EXPECT_TRUE(first.has_ended);
+  EXPECT_TRUE(first.has_ended && first.is_final());
   EXPECT_FALSE(second.has_ended);
 }
 
@@ -74,6 +74,30 @@ TEST_F(ProxyLinkTest, HalfClosedChannelGetsItsReplies) {
   settle();
   EXPECT_EQ(channel.received, ":1\r\n:2\r\n");
   EXPECT_TRUE(channel.output().is_closed());
+}
+
+TEST_F(ProxyLinkTest, StoppingProxyGetsNoMoreJobs) {
+  Channel& waiting = proxy.open();
+  ask(waiting, "BLPOP jobs 0");
+  proxy.announce_stop();
+  settle();
+  TestClient& direct = connect();
+  call(direct, "BLPOP jobs 0");
+  EXPECT_EQ(ask(proxy.open(), "RPUSH jobs a b"), ":2\r\n");
+  EXPECT_EQ(replies(direct), "[jobs a]");
+  EXPECT_EQ(ask(proxy.open(), "RESET\nBLPOP jobs 0"), "+RESET\r\n");
+  EXPECT_EQ(ask(proxy.open(), "BLPOP jobs 0.1"), "");
+  wait(1);
+  EXPECT_EQ(waiting.received, "");
+  EXPECT_EQ(call("LLEN jobs"), "1");
+}
+
+TEST_F(ProxyLinkTest, CloseByAFailingNodeIsNotFinal) {
+  Channel& channel = proxy.open();
+  ask(channel, "PING");
+  clients.close_all();
+  settle();
+  EXPECT_TRUE(channel.has_ended && !channel.is_final());
 }
 
 TEST_F(ProxyLinkTest, InputThatHasArrivedRunsAfterAReset) {

@@ -1,0 +1,38 @@
+#include "kvproxy/log_line.hpp"
+
+#include <fmt/chrono.h>
+#include <poll.h>
+#include <unistd.h>
+
+#include <cstdint>
+#include <ctime>
+#include <string>
+
+#include "net/standard_error.hpp"
+
+namespace kvcluster::kvproxy {
+namespace {
+
+bool try_to_log(std::string_view message) {
+  // A file never blocks, and must keep the offset that it shares with other writers.
+  static int descriptor =
+      ::lseek(STDERR_FILENO, 0, SEEK_CUR) < 0 ? net::open_standard_error() : STDERR_FILENO;
+  timespec now{};
+  ::clock_gettime(CLOCK_REALTIME, &now);
+  const std::string line = fmt::format("{:%FT%T}.{:03}Z {}\n", fmt::gmtime(now.tv_sec),
+                                       now.tv_nsec / 1'000'000, message);
+  pollfd ready{descriptor, POLLOUT, 0};
+  return ::poll(&ready, 1, 0) == 1 && ::write(descriptor, line.data(), line.size()) > 0;
+}
+
+}  // namespace
+
+void log_line(std::string_view message) {
+  static std::uint64_t dropped = 0;
+  if (dropped > 0 &&
+      try_to_log(fmt::format("dropped {} log lines because the log output was blocked", dropped)))
+    dropped = 0;
+  if (!try_to_log(message)) ++dropped;
+}
+
+}  // namespace kvcluster::kvproxy
