@@ -5,6 +5,7 @@ kv_layer(frontend
     acl/access_text.cpp
     acl/inherited_state.cpp
     acl/password_history.cpp
+    acl/users_file.cpp
     admin/backup_commands.cpp
     admin/client_queries.cpp
     admin/config_commands.cpp
@@ -32,6 +33,7 @@ kv_layer(frontend
     clients/subscribers.cpp
     clients/waiting_clients.cpp
     commands/acl_commands.cpp
+    commands/acl_rules.cpp
     commands/authorization.cpp
     commands/client_commands.cpp
     commands/command_docs.cpp

@@ -101,6 +101,7 @@ node::Options make_node_config(const settings::NodeOptions& options, std::uint64
   config.event_classes = options.notify_keyspace_events;
   config.seed = seed;
   config.replica.subscribers = &subscribers;
+  config.replica.disabled_commands = options.disabled_commands;
   return config;
 }
 

@@ -4,6 +4,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <ranges>
 #include <utility>
 
 #include "base/integer.hpp"
@@ -20,6 +21,12 @@ Bytes to_upper_case(BytesView text) {
     if (byte >= 'a' && byte <= 'z') byte = static_cast<char>(byte - 'a' + 'A');
   }
   return upper;
+}
+
+bool is_listed(BytesView name, BytesView list) {
+  return std::ranges::any_of(std::views::split(list, ','), [name](const auto& item) {
+    return equals_ignoring_case(name, BytesView(item.begin(), item.end()));
+  });
 }
 
 Bytes lower_case(BytesView text) { return absl::AsciiStrToLower({text.data(), text.size()}); }

@@ -20,6 +20,8 @@ using Arguments = std::span<const BytesView>;
 [[nodiscard]] bool equals_ignoring_case(BytesView text, BytesView lower);
 [[nodiscard]] Bytes lower_case(BytesView text);
 [[nodiscard]] Bytes to_upper_case(BytesView text);
+// Returns true if the comma-separated `list` contains `name`. Requires: `list` is lower case.
+[[nodiscard]] bool is_listed(BytesView name, BytesView list);
 
 // Stores the parsed value in `target`, or returns the parse error.
 template <typename Value, typename Target>

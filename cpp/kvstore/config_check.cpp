@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "net/certificate_tls.hpp"
+#include "server/access_settings.hpp"
 #include "server/server.hpp"
 #include "settings/setting_text.hpp"
 
@@ -59,6 +60,7 @@ std::vector<std::string> setting_lines(const settings::NodeOptions& options) {
 Result<std::string> check_configuration(const settings::NodeOptions& options) {
   KV_TRY(server::check_storage_library());
   KV_TRY(check_certificate(options));
+  KV_TRY(server::read_access_settings(options));
   KV_TRY(check_writable("--data-dir", options.data_dir + "/", SIZE_MAX));
   if (!options.log_file.empty()) KV_TRY(check_writable("--log-file", options.log_file, 1));
   const std::vector<std::string> defaults = setting_lines({});

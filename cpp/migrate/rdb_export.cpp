@@ -227,7 +227,7 @@ class Exporter final : private kv::rdb::Output {
 
   void count_omitted_state() {
     for (const auto& [name, user] : *state_.users()) {
-      if (name != kv::kDefaultUser || user != kv::default_user()) ++summary_.users;
+      if (name != kv::kHistoryUser && user != kv::default_user()) ++summary_.users;
     }
   }
 

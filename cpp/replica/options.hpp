@@ -50,6 +50,7 @@ struct Options {
   std::function<bool(BytesView name)> is_bound = [](BytesView) { return false; };
   std::size_t script_cache_bytes = 64U << 20U;
   const kv::SubscriberView* subscribers = nullptr;  // for scripts; must outlive the replica
+  Bytes disabled_commands{};                        // for scripts
   // Returns true if a leader must hold new writes back until a checkpoint has finished.
   // Logged entries are still applied, so reads continue.
   std::function<bool()> writes_must_wait = [] { return false; };

@@ -58,16 +58,18 @@ class CommandRunner final : public ScriptHost {
   // `writing` is nullptr for a read-only script, and `permissions` for an unrestricted user.
   CommandRunner(const kv::ReadContext& reading, const kv::WriteContext* writing,
                 const kv::UserPermissions* permissions, const kv::SubscriberView* subscribers,
-                const LuaEngine::Clock& clock, kv::ScriptTracer& tracer)
+                const LuaEngine::Clock& clock, kv::ScriptTracer& tracer, BytesView disabled)
       : reading_(reading),
         writing_(writing),
         permissions_(permissions),
         subscribers_(subscribers),
         clock_(clock),
-        tracer_(tracer) {}
+        tracer_(tracer),
+        disabled_(disabled) {}
 
   Reply call(std::span<const BytesView> args) override {
     const BytesView name = args[0];
+    if (kv::is_listed(name, disabled_)) return unknown_in_script();
     if (const auto* const command = kv::find_data_command(name))
       return run_data_command(*command, args);
     if (const auto* const command = find_connection_command(name))
@@ -176,6 +178,7 @@ class CommandRunner final : public ScriptHost {
   const kv::SubscriberView* subscribers_;
   const LuaEngine::Clock& clock_;
   kv::ScriptTracer& tracer_;
+  BytesView disabled_;
   std::optional<std::uint64_t> time_us_;
   kv::Caller caller_{.database = reading_.database};
 };
@@ -188,7 +191,7 @@ Result<Reply> LuaEngine::run(const kv::Program& program, const kv::ScriptRequest
   kv::ScriptTracer tracer(request.trace_flags);
   CommandRunner host(reading, writing,
                      user.empty() ? nullptr : &permissions_for(reading.users.all(), user),
-                     subscribers_, clock_, tracer);
+                     subscribers_, clock_, tracer, disabled_);
   const ScriptCall call{.name = program.name,
                         .keys = request.keys,
                         .arguments = request.arguments,

@@ -28,10 +28,13 @@ class LuaEngine final : public kv::ScriptEngine {
 
   LuaEngine() = default;
   // Without `subscribers`, PUBLISH returns 0 and PUBSUB is not allowed. Without `clock`, TIME has
-  // steps of 1 ms.
+  // steps of 1 ms. `disabled` lists commands for kv::is_listed(), and must outlive this object.
   explicit LuaEngine(std::size_t cache_bytes, const kv::SubscriberView* subscribers = nullptr,
-                     Clock clock = {})
-      : interpreters_(cache_bytes), subscribers_(subscribers), clock_(std::move(clock)) {}
+                     Clock clock = {}, BytesView disabled = {})
+      : interpreters_(cache_bytes),
+        subscribers_(subscribers),
+        clock_(std::move(clock)),
+        disabled_(disabled) {}
 
   Result<Reply> run(const kv::Program& program, const kv::ScriptRequest& request,
                     const kv::ReadContext& reading, const kv::WriteContext* writing) override;
@@ -48,6 +51,7 @@ class LuaEngine final : public kv::ScriptEngine {
   InterpreterCache interpreters_{64U << 20U};
   const kv::SubscriberView* subscribers_ = nullptr;
   Clock clock_;
+  BytesView disabled_;
   std::shared_ptr<const kv::UserMap> users_;
   std::map<Bytes, kv::UserPermissions, std::less<>> permissions_;  // compiled from users_
 };

@@ -1,5 +1,6 @@
 kv_layer(server
   SOURCES
+    access_settings.cpp
     certificates.cpp
     checkpointer.cpp
     client_socket.cpp

@@ -20,6 +20,7 @@
 #include "frontend/reports/setting_checks.hpp"
 #include "kv/state/events/notifications.hpp"
 #include "net/ip_address.hpp"
+#include "server/access_settings.hpp"
 #include "server/client_socket.hpp"
 #include "server/clock.hpp"
 #include "server/earlier_settings.hpp"
@@ -125,6 +126,9 @@ Result<std::unique_ptr<Driver>> Driver::open(settings::NodeOptions options) {
   auto certificates = Certificates::open(driver->io_, driver->options_, *driver->log_);
   if (!certificates) return std::unexpected(std::move(certificates).error());
   driver->certificates_ = std::move(*certificates);
+  auto users = read_access_settings(driver->options_);
+  KV_TRY(users);
+  driver->clients_.set_users_file(*std::move(users));
   const std::uint64_t faults = major_page_faults();
   KV_TRY(kv::catch_corruption([&] { return driver->node_.open(); }));
   driver->startup_page_faults_ = major_page_faults() - faults;
@@ -253,7 +257,7 @@ void Driver::announce() {
                        {"clients", std::uint64_t{client_port_}},
                        {"peers", std::uint64_t{peer_port_}},
                        {"http", std::uint64_t{http_port_}}});
-  if (options_.waives_password()) {
+  if (options_.waives_password() && clients_.access().allows_anonymous()) {
     const bool is_local = options_.protected_mode || options_.is_local_only();
     log_->warn(fmt::format("no password is set, so every client {} can read and write all data",
                            is_local ? "on this machine" : "that reaches this port"),

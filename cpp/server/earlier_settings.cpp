@@ -32,9 +32,10 @@ Status open_earlier_settings(const std::string& data_dir, const replica::Replica
   const auto passwords = read_earlier_setting(*disk, kPasswordHistoryFile);
   KV_TRY(passwords);
 
-  frontend::PasswordHashes saved;
+  std::optional<frontend::PasswordHashes> saved;
+  if (passwords->has_value()) saved.emplace();
   std::istringstream lines(passwords->value_or(""));
-  for (Bytes line; std::getline(lines, line);) saved.insert(line);
+  for (Bytes line; std::getline(lines, line);) saved->insert(line);
   // Releases before feature level 3 recorded no passwords.
   const bool was_open = !passwords->has_value() && replica != nullptr &&
                         replica->core().configuration().level >= kThirdLevel;
@@ -49,7 +50,7 @@ Status open_earlier_settings(const std::string& data_dir, const replica::Replica
                     written.error().context),
         {{"event", "password_not_recorded"}});
   };
-  clients.passwords().open(std::move(saved), save_passwords, was_open);
+  clients.passwords().open(saved, save_passwords, was_open);
   return {};
 }
 

@@ -106,6 +106,8 @@ struct NodeOptions {
   bool allow_no_password = false;
   bool protected_mode = false;
   bool unlock_default_user = false;
+  std::string users_file;
+  std::string disabled_commands;  // see kv::is_listed()
   std::uint32_t databases = kv::kDatabases;
   std::string notify_keyspace_events;  // applies until CONFIG SET stores a value
   std::string tls_cert_file;           // empty disables client TLS

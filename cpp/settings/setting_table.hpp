@@ -233,6 +233,11 @@ inline constexpr auto kRows<NodeOptions> = std::to_array<Row<NodeOptions>>({
      {"unlock-default-user", "",
       "Grant the `default` user all permissions on this node, overriding ACL SETUSER. Use it to "
       "recover from a lockout, and log in with the password from --requirepass-file"}},
+    {&NodeOptions::users_file,
+     {"users-file", "FILE",
+      "Users in the format of Redis's aclfile. A start applies the lines that have changed"}},
+    {&NodeOptions::disabled_commands,
+     {"disabled-commands", "LIST", "Commands that nobody can run, such as flushall,keys"}},
     {&NodeOptions::databases,
      {"databases", "N", "Number of databases that clients can SELECT",
       Details{.min = 1, .max = kv::kDatabases}}},

@@ -33,7 +33,9 @@ void AccessControl::refresh(const kv::StateMachine* state) {
   if (users_ != nullptr && (state == nullptr || state->users() == users_)) return;
   const auto previous = std::exchange(
       users_, state != nullptr ? state->users() : std::make_shared<const kv::UserMap>());
-  if (previous != nullptr && users_->extends(*previous)) return;  // no login is affected
+  const bool had_pending = !std::exchange(pending_, file_.changed(*users_)).empty();
+  if (previous != nullptr && users_->extends(*previous) && !had_pending)
+    return;  // no login is affected
   update_default_user();
   std::erase_if(permissions_, [this](const auto& cached) {
     const kv::User* const user = find(cached.first);
@@ -43,6 +45,15 @@ void AccessControl::refresh(const kv::StateMachine* state) {
   ++generation_;
 }
 
+void AccessControl::set_file(UsersFile file) {
+  file_ = std::move(file);
+  kv::User implied = kv::default_user();
+  for (const Bytes& hash : configured_passwords(options_)) implied.passwords.push_back(hash);
+  implied.any_password = implied.passwords.empty();
+  const kv::User* const line = file_.find(kv::kDefaultUser);
+  file_.restates_default = line != nullptr && *line == implied;
+}
+
 void AccessControl::passwords_changed(PasswordHashes retired) {
   retired_ = std::move(retired);
   if (users_ != nullptr) update_default_user();
@@ -50,8 +61,11 @@ void AccessControl::passwords_changed(PasswordHashes retired) {
 
 void AccessControl::update_default_user() {
   ++login_rules_;
+  // A pending line already decides whether a new connection needs a password.
+  const kv::User* const line = file_.find(kv::kDefaultUser);
   default_ =
-      options_.unlock_default_user ? kv::default_user() : users_->find(kv::kDefaultUser)->second;
+      line != nullptr && pending_.contains(line->name) ? *line : users_->at(kv::kDefaultUser);
+  if (options_.unlock_default_user) default_ = kv::default_user();
   if (!options_.password.empty()) default_.any_password = false;
   std::erase_if(default_.passwords, [this](const Bytes& hash) { return retired_.contains(hash); });
   for (const Bytes& hash : configured_passwords(options_)) {
@@ -72,21 +86,14 @@ void AccessControl::update_default_user() {
 const kv::User* AccessControl::find(BytesView name) const {
   if (name == kv::kDefaultUser) return &default_;
   const auto found = users_->find(name);
-  return found == users_->end() ? nullptr : &found->second;
-}
-
-bool AccessControl::is_distrusted(const kv::User& user) const {
-  if (!distrusted_until_ || user.name == kv::kDefaultUser) return false;
-  const kv::User& stored_default = users_->find(kv::kDefaultUser)->second;
-  return stored_default.enabled && stored_default.any_password &&
-         user.revision() <= *distrusted_until_;
+  return found == users_->end() || name == kv::kHistoryUser ? nullptr : &found->second;
 }
 
 bool AccessControl::check_password(BytesView name, BytesView password) const {
   // Hash first, so that the timing does not reveal whether the user exists.
   const Bytes hash = password_hash(password);
   const kv::User* const user = find(name);
-  if (user == nullptr || !user->enabled || is_distrusted(*user)) return false;
+  if (user == nullptr || !user->enabled) return false;
   return user->any_password || std::ranges::any_of(user->passwords, [&hash](const Bytes& stored) {
            // Compares every byte, so that the timing does not reveal a prefix of the hash.
            return stored.size() == hash.size() &&

@@ -13,6 +13,7 @@
 #include <vector>
 
 #include "base/bytes.hpp"
+#include "frontend/acl/users_file.hpp"
 #include "kv/commands/acl/user_permissions.hpp"
 #include "kv/machine/state_machine.hpp"
 #include "settings/node_options.hpp"
@@ -36,14 +37,15 @@ class AccessControl {
   // As in Redis, authenticated connections stay authenticated.
   void passwords_changed(PasswordHashes retired);
   [[nodiscard]] const PasswordHashes& retired() const { return retired_; }
-  // Refuses the logins of the users that are unchanged since `index`, if the replicated default
-  // user is open. See PasswordHistory.
-  void distrust_until(std::optional<Index> index) {
-    distrusted_until_ = index;
-    ++login_rules_;
+  // Requires: refresh() has not been called.
+  void set_file(UsersFile file);
+  [[nodiscard]] const UsersFile& file() const { return file_; }
+  // The users whose line in the file has yet to be applied.
+  [[nodiscard]] const std::set<Bytes>& pending() const { return pending_; }
+  // Returns false while the users must change, or be recorded, before clients are admitted.
+  [[nodiscard]] bool is_settled() const {
+    return pending_.empty() && !must_review && !(must_record && allows_anonymous());
   }
-  [[nodiscard]] std::optional<Index> distrusted_until() const { return distrusted_until_; }
-  [[nodiscard]] bool is_distrusted(const kv::User& user) const;
   // Returns true if a user was changed or deleted since the last call. The caller must then notify
   // every Login.
   [[nodiscard]] bool take_changed() { return std::exchange(changed_, false); }
@@ -64,7 +66,7 @@ class AccessControl {
   // Returns true for the default user with this node's own password, or if it needs none.
   [[nodiscard]] bool is_local_login(BytesView name, BytesView password) const;
   // Returns true if new connections are logged in as the default user without a password.
-  [[nodiscard]] bool allows_anonymous() const { return default_.enabled && default_.any_password; }
+  [[nodiscard]] bool allows_anonymous() const { return default_.is_open(); }
   // Returns true if such a connection may also change the members and grant itself any permission.
   // Otherwise an unauthenticated peer would gain permissions by becoming a member.
   [[nodiscard]] bool allows_anonymous_admin() const { return allows_anonymous_admin_; }
@@ -72,6 +74,10 @@ class AccessControl {
   // Returns nullptr for an unrestricted default user. Otherwise returns the same object until the
   // user's permissions change. Requires: the user exists.
   [[nodiscard]] Permissions permissions_for(BytesView name);
+
+  // Set by PasswordHistory, at a start with and without a password respectively.
+  bool must_review = false;
+  bool must_record = false;
 
  private:
   void update_default_user();
@@ -85,7 +91,8 @@ class AccessControl {
   std::uint64_t generation_ = 0;
   std::uint64_t login_rules_ = 1;
   std::optional<Index> cut_off_at_;
-  std::optional<Index> distrusted_until_;
+  UsersFile file_;
+  std::set<Bytes> pending_;
   bool allows_anonymous_admin_ = false;
   bool changed_ = false;
 };

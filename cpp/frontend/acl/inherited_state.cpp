@@ -27,7 +27,7 @@ constexpr const char* kInheritedFormat = "Users from before: {}. Stored settings
 InheritedState InheritedState::of(const kv::StateMachine& state) {
   InheritedState found;
   for (const auto& [name, user] : *state.users()) {
-    if (name != kv::kDefaultUser) found.users.insert(name);
+    if (name != kv::kDefaultUser && name != kv::kHistoryUser) found.users.insert(name);
   }
   for (const kv::ClusterSetting& setting : kv::cluster_settings()) {
     if (setting.is_report()) continue;

@@ -9,10 +9,13 @@
 // it gets its first password therefore lists them, once it has applied its log. The same holds
 // when ACL SETUSER gives the default user its first password, or turns that user off.
 //
-// A start that adds the first password also turns those users off, if the default user is still
-// open. The node refuses their logins until then, and records its password only afterwards, so that
-// a crash repeats the step. Each member takes it, because anybody can turn the users on again
-// through a member that is still open.
+// A start that adds the password also turns off the users that anybody could have written. These
+// are all users at the first password. A node that loses its password records the digests of the
+// users first, so that only those that differ are turned off at its return. The node admits nobody
+// during these steps, and records its password only afterwards, so that a crash repeats them. Each
+// member takes them, because anybody can turn the users on again through a member that is open.
+//
+// The changes of the users file follow these steps, and use the same sequence of writes.
 //
 // Thread-safety: none.
 #pragma once
@@ -44,9 +47,9 @@ class PasswordHistory {
         inherited_(inherited),
         log_(log) {}
 
-  // `saved` is the last value that an earlier process has passed to `save`. `was_open` is true if
-  // this node is known to have served its cluster, and never with a password.
-  void open(PasswordHashes saved, Save save, bool was_open = false);
+  // `saved` is the last value that an earlier process has passed to `save`, if any. `was_open` is
+  // true if this node is known to have served its cluster, and never with a password.
+  void open(const std::optional<PasswordHashes>& saved, Save save, bool was_open = false);
   void options_changed() { update(hashes_); }
 
   void poll(Instant now);
@@ -55,14 +58,16 @@ class PasswordHistory {
 
  private:
   [[nodiscard]] bool has_work() const {
-    return !access_.retired().empty() || access_.distrusted_until();
+    return !access_.retired().empty() || !access_.is_settled();
   }
   // Remembers `hashes` and the configured passwords.
   void update(PasswordHashes hashes);
   // These two return true if they have sent a write.
-  [[nodiscard]] bool turn_off_next_user();
+  [[nodiscard]] bool turn_off_users();
   [[nodiscard]] bool remove_retired_passwords();
-  void end_distrust();
+  void end_review();
+  void apply_file();
+  void save() const;
   void watch_default_user();
   void list_inherited_state();
 
@@ -81,6 +86,9 @@ class PasswordHistory {
   std::optional<Index> replayed_until_;
   bool was_open_ = false;     // whether anonymous clients were allowed at the last poll
   bool has_removed_ = false;  // whether a write has been sent for `removing_`
+  bool is_file_too_large_ = false;
+  std::set<Bytes> trusted_;  // the users when the node lost its password, as lines of the record
+  std::optional<Index> reviewed_at_;  // a user that is created later is not turned off
   std::set<Bytes> turned_off_;
 };
 

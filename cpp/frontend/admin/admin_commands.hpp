@@ -17,4 +17,8 @@ extern const LocalFamily kBackupCommands, kConfigCommands, kKvCommands, kMembers
 // Returns SlowLog::encode() for "get", the size for "len", and OK for "reset".
 [[nodiscard]] kv::Reply answer_slowlog_query(SlowLog& log, Args args);
 
+// topology_commands.cpp
+// Transfers the leadership if `leader` is this node's ID. Other nodes return nil.
+[[nodiscard]] kv::Reply answer_failover_query(NodeView& view, BytesView leader);
+
 }  // namespace kvcluster::frontend

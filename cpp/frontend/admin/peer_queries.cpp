@@ -32,6 +32,7 @@ kv::Reply answer_peer_query(Parts& parts, BytesView body) {
   const Args args = Args(words).subspan(1);
   if (words[0] == kSlowlogQuery) return answer_slowlog_query(parts.stats.slow_log, args);
   if (words[0] == kConfigQuery) return set_node_settings(parts.view, args);
+  if (words[0] == kFailoverQuery) return answer_failover_query(parts.view, words.back());
   return answer_client_query(parts.view, parts.registry, words);
 }
 

@@ -10,6 +10,7 @@ namespace kvcluster::frontend {
 
 inline constexpr BytesView kSlowlogQuery = "slowlog";    // then "get" and a count, "len" or "reset"
 inline constexpr BytesView kConfigQuery = "config-set";  // then names and values
+inline constexpr BytesView kFailoverQuery = "failover";  // then the leader's ID; feature level 7
 
 // Returns a result that sends `words` to the peers, and passes the array of their answers to
 // `finish`.

@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <array>
 #include <iterator>
 #include <optional>
 #include <string>
@@ -10,6 +11,7 @@
 
 #include "base/integer.hpp"
 #include "frontend/admin/admin_commands.hpp"
+#include "frontend/admin/peer_queries.hpp"
 #include "frontend/hash_slot.hpp"
 #include "frontend/reply/client_errors.hpp"
 #include "frontend/reports/members_view.hpp"
@@ -184,6 +186,20 @@ Reply sentinel_sentinels(const CommandCall& call) {
   return Reply::array(std::move(others));
 }
 
+// A follower names the leader that it knows, so that a late query does not depose its successor.
+HandlerResult sentinel_failover(const CommandCall& call, Presence& presence) {
+  const Bytes leader = std::to_string(call.view.leader().value());
+  if (call.view.leader() == call.options.id) return answer_failover_query(call.view, leader);
+  if (call.view.leader() == kNoNode || applied_level(call.view) < kSeventhLevel)
+    return Reply::error(follower_error(call.view));
+  return query_peers(presence, std::array<BytesView, 2>{kFailoverQuery, leader}, [](Reply answers) {
+    for (Reply& answer : std::get<kv::Array>(answers.value).items) {
+      if (answer != Reply::nil()) return std::move(answer);
+    }
+    return Reply::error("UNCERTAIN the leader did not answer. Check it with SENTINEL MASTER.");
+  });
+}
+
 // --- Commands ---
 
 Reply cluster_keyslot(const CommandCall& call) { return Reply::integer(hash_slot(call.args[2])); }
@@ -220,6 +236,8 @@ HandlerResult run_cluster(const CommandCall& call, Parts& parts) {
 }
 
 constexpr LocalSubcommand kSentinelSubcommands[] = {
+    {"failover", "<name>", "Transfer the leadership to the best follower.", kAdmin | kNoMulti, 3,
+     handler<sentinel_failover>},
     {"get-master-addr-by-name", "<name>", "Return the address of the leader.", 0, 3,
      handler<sentinel_get_master_addr_by_name>},
     {"master", "<name>", "Describe the leader.", 0, 3, handler<sentinel_one_master>},
@@ -232,11 +250,6 @@ constexpr LocalSubcommand kSentinelSubcommands[] = {
 };
 
 HandlerResult run_sentinel(const CommandCall& call, Parts& parts) {
-  if (equals_ignoring_case(call.args[1], "failover")) {
-    return Reply::error(
-        fmt::format("ERR unknown subcommand '{}'. Use `kvcluster transfer` to change the leader.",
-                    call.args[1]));
-  }
   call.client.chooses_node = true;
   if (call.args.size() == 3) parts.listeners.master_switch.record_name(call.args[2]);
   return run_subcommand(kSentinelSubcommands, call, parts);
@@ -270,6 +283,18 @@ Reply run_role(const CommandCall& call, Presence& presence) {
 
 }  // namespace
 
+Reply answer_failover_query(NodeView& view, BytesView leader) {
+  if (leader != std::to_string(view.options().id.value())) return Reply::nil();
+  const auto can_lead = [&](const MemberStatus& member) {
+    return member.id != view.options().id && member.connected &&
+           member.role == raft::MemberRole::kVoter;
+  };
+  if (std::ranges::none_of(view.status().members, can_lead))
+    return Reply::error("NOGOODSLAVE No suitable replica to promote");
+  view.transfer_leadership(kNoNode);
+  return Reply::ok();
+}
+
 constexpr LocalFamily kTopologyCommands = {
     {"asking", "", kFast | kConnection, "cluster",
      "Does nothing, because slots never migrate. Requires cluster-enabled.", handler<run_asking>,
@@ -284,8 +309,9 @@ constexpr LocalFamily kTopologyCommands = {
     {"role", "", kFast | kAdmin, "server",
      "Returns master on the leader, and slave on every other node.", handler<run_role>, kQueue},
     kv::with_subcommands<kSentinelSubcommands, LocalCommand>(
-        {"sentinel", "GET-MASTER-ADDR-BY-NAME|MASTER|MASTERS|REPLICAS|SENTINELS|SLAVES [name]", 0,
-         "sentinel", "Returns the leader and followers for Redis Sentinel clients.",
+        {"sentinel",
+         "FAILOVER|GET-MASTER-ADDR-BY-NAME|MASTER|MASTERS|REPLICAS|SENTINELS|SLAVES [name]", 0,
+         "sentinel", "Describes the members for Redis Sentinel clients, or changes the leader.",
          handler<run_sentinel>, kQueue}),
 };
 

@@ -103,6 +103,7 @@ class Clients final : public node::Clients, ClientHost {
   [[nodiscard]] std::size_t pending_replies() const override;
   void close_all() override;
 
+  void set_users_file(UsersFile file) { parts_.access.set_file(std::move(file)); }
   [[nodiscard]] PasswordHistory& passwords() { return passwords_; }
   [[nodiscard]] Presence& presence() { return parts_.presence; }
   [[nodiscard]] const MemoryShare::Total& memory_total() const { return parts_.registry.memory(); }

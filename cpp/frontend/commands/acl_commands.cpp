@@ -2,8 +2,6 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <array>
-#include <ranges>
 #include <string>
 #include <utility>
 #include <vector>
@@ -12,6 +10,7 @@
 #include "base/digest.hpp"
 #include "base/integer.hpp"
 #include "frontend/acl/access_text.hpp"
+#include "frontend/commands/acl_rules.hpp"
 #include "frontend/commands/authorization.hpp"
 #include "frontend/commands/command_docs.hpp"
 #include "frontend/commands/handlers.hpp"
@@ -26,17 +25,6 @@ using kv::Reply;
 
 constexpr std::size_t kMaxQuotedBytes = 128;
 
-// All Redis categories are accepted so that existing rules work. Some have no commands here.
-constexpr auto kAllCategories = std::to_array<BytesView>(
-    {"keyspace", "read",   "write",       "set",       "sortedset",  "list",        "hash",
-     "string",   "bitmap", "hyperloglog", "geo",       "stream",     "pubsub",      "admin",
-     "fast",     "slow",   "blocking",    "dangerous", "connection", "transaction", "scripting"});
-
-bool is_category(BytesView name) {
-  return std::ranges::any_of(kAllCategories,
-                             [name](BytesView known) { return equals_ignoring_case(name, known); });
-}
-
 Reply names_reply(const std::vector<Bytes>& names) {
   std::vector<Reply> replies;
   replies.reserve(names.size());
@@ -49,14 +37,17 @@ Reply names_reply(const std::vector<Bytes>& names) {
 HandlerResult acl_list(const CommandCall& /*call*/, AccessControl& access) {
   std::vector<Bytes> lines;
   for (const auto& [name, user] : *access.users()) {
-    lines.push_back(fmt::format("user {} {}", name, kv::describe(*access.find(name))));
+    if (const kv::User* const shown = access.find(name))
+      lines.push_back(fmt::format("user {} {}", name, kv::describe(*shown)));
   }
   return names_reply(lines);
 }
 
 HandlerResult acl_users(const CommandCall& /*call*/, AccessControl& access) {
   std::vector<Bytes> names;
-  for (const auto& [name, user] : *access.users()) names.push_back(name);
+  for (const auto& [name, user] : *access.users()) {
+    if (name != kv::kHistoryUser) names.push_back(name);
+  }
   return names_reply(names);
 }
 
@@ -86,49 +77,6 @@ HandlerResult acl_getuser(const CommandCall& call, AccessControl& access) {
 HandlerResult acl_whoami(const CommandCall& call) { return Reply::bulk(call.client.user); }
 
 // --- Modifying users ---
-
-// Validates a rule such as "+get" or "-client|id". Returns the error, or an empty string.
-BytesView validate_command_rule(BytesView rule) {
-  constexpr BytesView kUnknown = "Unknown command or category name in ACL";
-  if (rule.size() < 2 || (rule.front() != '+' && rule.front() != '-')) return {};
-  const BytesView subject = rule.substr(1);
-  if (subject.starts_with('@')) {
-    const bool known = is_category(subject.substr(1)) || equals_ignoring_case(subject, "@all");
-    return known ? BytesView() : kUnknown;
-  }
-  const std::size_t bar = subject.find('|');
-  const kv::Command* const command = find_command(subject.substr(0, bar));
-  if (command == nullptr) return kUnknown;
-  if (bar == BytesView::npos) return {};
-  const BytesView word = subject.substr(bar + 1);
-  if (word.empty()) return rule.front() == '+' ? "Syntax error" : kUnknown;
-  const std::vector<Bytes> subcommand_names = kv::subcommands(*command);
-  const bool exists = std::ranges::any_of(
-      subcommand_names, [word](const Bytes& name) { return equals_ignoring_case(word, name); });
-  if (exists) return {};
-  const BytesView first = word.substr(0, word.find('|'));
-  if (first.size() < word.size()) return "Allowing first-arg of a subcommand is not supported";
-  // A rule such as "+select|0" restricts the first argument.
-  return subcommand_names.empty() && rule.front() == '+' ? BytesView() : kUnknown;
-}
-
-// Checks that the commands in a rule exist, which the state machine cannot do. Returns the error,
-// or an empty string. Requires: the rule comes from kv::join_selectors().
-BytesView validate_command_names(BytesView rule) {
-  if (!rule.starts_with('(')) return validate_command_rule(rule);
-  for (const auto word : std::views::split(rule.substr(1, rule.size() - 2), ' ')) {
-    const BytesView error = validate_command_rule({word.begin(), word.end()});
-    if (!error.empty()) return error;
-  }
-  return {};
-}
-
-// Hashes a plaintext password so that it never reaches the log.
-Bytes hash_password_rule(const Bytes& rule) {
-  if (rule.starts_with('>')) return "#" + password_hash(BytesView(rule).substr(1));
-  if (rule.starts_with('<')) return "!" + password_hash(BytesView(rule).substr(1));
-  return rule;
-}
 
 HandlerResult acl_setuser(const CommandCall& call, AccessControl& access) {
   const BytesView name = call.args[2];
@@ -266,8 +214,12 @@ HandlerResult acl_log(const CommandCall& call, AccessLog& log) {
   return log.newest(call.view.now(), static_cast<std::size_t>(count));
 }
 
-// ACL LOAD and ACL SAVE fail as in Redis without an ACL file. Checkpoints always include the users.
-HandlerResult acl_load_or_save(const CommandCall& /*call*/) {
+// Checkpoints always include the users. Without a users file, both commands fail as in Redis.
+HandlerResult acl_load_or_save(const CommandCall& call) {
+  if (!call.options.users_file.empty()) {
+    if (equals_ignoring_case(call.args[1], "save")) return Reply::ok();
+    return Reply::error("ERR a node reads its users only at its start. Restart the node");
+  }
   return Reply::error(
       "ERR This Redis instance is not configured to use an ACL file. You may want to specify users "
       "via the ACL SETUSER command and then issue a CONFIG REWRITE (assuming you have a Redis "
@@ -287,12 +239,12 @@ constexpr LocalSubcommand kAclSubcommands[] = {
     {"getuser", "<username>", "Return a user's password hashes and permissions.", kAdmin, 3,
      handler<acl_getuser>},
     {"list", "", "List all users with their ACL rules.", kAdmin, 2, handler<acl_list>},
-    {"load", "", "Return an error, because there is no ACL file.", kAdmin, 2,
+    {"load", "", "Return an error, because only a start reads the users file.", kAdmin, 2,
      handler<acl_load_or_save>},
     {"log", "[<count>|RESET]",
      "Show this node's recent access denials, newest first, or clear them.", kAdmin, -2,
      handler<acl_log>},
-    {"save", "", "Return an error, because users are always durable.", kAdmin, 2,
+    {"save", "", "Do nothing, because users are always durable.", kAdmin, 2,
      handler<acl_load_or_save>},
     {"setuser", "<username> <rule> [<rule> ...]", "Create or modify a user on all nodes.", kAdmin,
      -3, handler<acl_setuser>},

@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <chrono>
 #include <utility>
 
 #include "base/mutant.hpp"
@@ -18,16 +19,18 @@ namespace {
 // handlers.
 bool needs_current_users(const kv::Command& command, Args args) {
   static constexpr BytesView kAdministrative[] = {
-      "acl|deluser", "acl|dryrun",        "acl|getuser",   "acl|list",       "acl|setuser",
-      "acl|users",   "kv.backup|begin",   "kv.backup|log", "kv.member|move", "kv.member|remove",
-      "kv.transfer", "kv.upgrade|finish", "monitor",       "shutdown",       "sync"};
+      "acl|deluser",    "acl|dryrun",        "acl|getuser",     "acl|list",
+      "acl|setuser",    "acl|users",         "kv.backup|begin", "kv.backup|log",
+      "kv.member|move", "kv.member|remove",  "kv.transfer",     "kv.upgrade|finish",
+      "monitor",        "sentinel|failover", "shutdown",        "sync"};
   if (command.name == "auth" || command.name == "hello") {
     bool logs_in = std::ranges::any_of(
         args, [](BytesView word) { return equals_ignoring_case(word, "auth"); });
     if (mutated(Mutant::kLoginWithOldUsers)) logs_in = false;
     return logs_in;
   }
-  if (!command.has(kv::Command::kAdmin) && command.name != "acl") return false;
+  if (!command.has(kv::Command::kAdmin) && command.name != "acl" && command.name != "sentinel")
+    return false;
   const Bytes name = kv::full_name(command, args.size() > 1 ? args[1] : BytesView());
   return std::ranges::count(kAdministrative, name) > 0;
 }
@@ -48,6 +51,28 @@ bool await_current_users(const CommandCall& call, AccessControl& access) {
     access.mark_cut_off(state->applied());
   }
   return !has_leader;
+}
+
+// Returns false if the command waits until the users are settled, or has failed. Without a leader,
+// only the default user can log in. It may then diagnose the node, unless its own line is pending.
+bool await_settled_users(const CommandCall& call, const kv::Command& command,
+                         AccessControl& access) {
+  constexpr auto kPollInterval = std::chrono::milliseconds(10);
+  if (command.has(kv::Command::kNoAuth) && command.name != "auth" && command.name != "hello")
+    return true;
+  const Instant now = call.view.now();
+  if (call.catch_up.succeeded() &&
+      now - call.options.request_timeout < call.client.throttled_since) {
+    call.client.paused_until = now + kPollInterval;
+    call.catch_up.end_command();
+  }
+  if (!await_current_users(call, access)) return false;
+  if (!call.catch_up.succeeded() && command.name != "acl" &&
+      !access.pending().contains(Bytes(kv::kDefaultUser)))
+    return true;
+  call.client.transaction.mark_failed();
+  call.send_error("LOADING this node admits no client until it has updated the cluster's users.");
+  return false;
 }
 
 // Records the denial in the ACL log and returns the error.
@@ -99,6 +124,7 @@ void log_in_as_default(AccessControl& access, ClientState& client, const ReplyQu
 bool authorize(const CommandCall& call, const kv::Command& command, AccessControl& access,
                AccessLog& access_log) {
   if (!command.accepts_arity(call.args.size())) return true;
+  if (!access.is_settled() && !await_settled_users(call, command, access)) return false;
   Transaction& transaction = call.client.transaction;
   const AccessResult result = check_access(call, command, transaction.active());
   if (result && !*result) {

@@ -8,6 +8,7 @@
 #include "frontend/commands/transaction_commands.hpp"
 #include "frontend/local_limits.hpp"
 #include "kv/commands/command_table.hpp"
+#include "kv/commands/encode_request.hpp"
 
 namespace kvcluster::frontend {
 namespace {
@@ -155,6 +156,8 @@ bool CommandPipeline::admit_and_record(Args args) {
   const Status charged = charge_arguments(parts_.view, args.size(), parser_.consumed(), may_keep);
   if (!charged) {
     reject(call, kv::Reply::error(charged.error()));
+  } else if (kv::is_listed(args[0], options_.disabled_commands)) {
+    reject(call, kv::Reply::error(kv::unknown_command(args).error()));
   } else if (login_.admit(call, command) && (!stream_ || stream_->may_run(call, command))) {
     route(call, local);
   }

@@ -35,7 +35,8 @@ void Login::on_completion(const replica::Completion& completion,
                                  !completion.reply.is_error() && !queue_.is_output_closed();
   // A catch-up does not check the credentials, so apply user changes before confirming the login.
   if (waiting.kind == ReplyKind::kCatchUp) load_users();
-  if (saw_current_users && number >= client_.first_reply) client_.login_confirmed = true;
+  if (saw_current_users && number >= client_.first_reply && parts_.access.is_settled())
+    client_.login_confirmed = true;
   load_users();
 }
 

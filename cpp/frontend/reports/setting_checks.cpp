@@ -26,6 +26,7 @@ constexpr BytesView kSharedSettings[] = {kv::kMaxDataSetting,
                                          kv::kEvictionDatabasesSetting,
                                          kv::kNotifySetting,
                                          "databases",
+                                         "disabled-commands",
                                          "lease-reads",
                                          "replace-lost-disk-seconds"};
 // Sizes that each node derives from its memory or free disk space vary even on equal machines.

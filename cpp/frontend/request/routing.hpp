@@ -35,7 +35,8 @@ namespace kvcluster::frontend {
           .node = view.options().id,
           .logged_user = client.user == kv::kDefaultUser ? BytesView() : BytesView(client.user),
           .is_monitored = !listeners.monitors.connections.empty(),
-          .tracks_reads = tracked != nullptr && tracked->tracks_next_read()};
+          .tracks_reads = tracked != nullptr && tracked->tracks_next_read(),
+          .disabled = view.options().disabled_commands};
 }
 
 }  // namespace kvcluster::frontend

@@ -62,12 +62,15 @@ struct User {
   [[nodiscard]] Index revision() const {
     return std::max({created_at, selectors_changed_at, credentials_changed_at});
   }
+  [[nodiscard]] bool is_open() const { return enabled && any_password; }
   friend bool operator==(const User&, const User&) = default;
 };
 
 // The user of a connection that has not authenticated. It initially has all permissions.
 inline constexpr BytesView kDefaultUser = "default";
 [[nodiscard]] User default_user();
+// Nobody can log in as this user, which holds the history of frontend/acl/users_file.hpp.
+inline constexpr BytesView kHistoryUser = "kv.users-file";
 
 // Maximum total number of passwords and command rules per user. Each selector has at least one
 // rule, and each rule is expanded against all commands.

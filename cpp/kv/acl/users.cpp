@@ -33,6 +33,10 @@ std::unexpected<Error> malformed_users() {
 
 }  // namespace
 
+std::vector<Bytes> rules_of(const User& user) {
+  return join_selectors(split_user_line("reset " + describe(user))).value();
+}
+
 UserMap::Rows::const_iterator UserMap::lower_bound(BytesView name) const {
   return std::ranges::lower_bound(rows_, name, {},
                                   [](const auto& row) { return BytesView(row->entry.first); });

@@ -18,6 +18,9 @@
 
 namespace kvcluster::kv {
 
+// Returns the rules that turn any user into `user`.
+[[nodiscard]] std::vector<Bytes> rules_of(const User& user);
+
 // Users by name. Always contains `default`. Copies share the users, so a copy is cheap.
 class UserMap {
   struct Row {

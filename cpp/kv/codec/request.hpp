@@ -28,6 +28,7 @@ struct Caller {
   BytesView logged_user{};    // see Request::user
   bool is_monitored = false;  // the node has a MONITOR client
   bool tracks_reads = false;  // CLIENT TRACKING applies to this command
+  BytesView disabled{};       // the node's disabled commands, for is_listed()
 };
 
 // The properties needed to route a request without decoding it again.

@@ -24,22 +24,6 @@ bool is_module_command(BytesView name) {
   return name.contains('.') && !equals_ignoring_case(name.substr(0, 3), "kv.");
 }
 
-std::unexpected<Error> unknown_command(Arguments args) {
-  Bytes text = fmt::format("ERR unknown command '{}', with args beginning with: ",
-                           args[0].substr(0, kMaxQuotedBytes));
-  Bytes quoted;
-  for (const BytesView arg : args.subspan(1)) {
-    if (quoted.size() >= kMaxQuotedBytes) break;
-    fmt::format_to(std::back_inserter(quoted), "'{}' ",
-                   arg.substr(0, kMaxQuotedBytes - quoted.size()));
-  }
-  text += quoted;
-  if (is_module_command(args[0])) text += "(kvcluster has no modules, such as JSON or search)";
-  if (equals_ignoring_case(args[0], "failover"))
-    text += "(use `kvcluster transfer` to change the leader)";
-  return no_such_command(text);
-}
-
 Result<RequestInfo> encode_plain(const DataCommand& command, Arguments args, const Limits& limits,
                                  const Caller& caller, bool blocking, Bytes& out) {
   Request request;
@@ -111,6 +95,22 @@ Result<RequestInfo> encode_data_command(Arguments args, const Limits& limits, co
 
 }  // namespace
 
+std::unexpected<Error> unknown_command(Arguments args) {
+  Bytes text = fmt::format("ERR unknown command '{}', with args beginning with: ",
+                           args[0].substr(0, kMaxQuotedBytes));
+  Bytes quoted;
+  for (const BytesView arg : args.subspan(1)) {
+    if (quoted.size() >= kMaxQuotedBytes) break;
+    fmt::format_to(std::back_inserter(quoted), "'{}' ",
+                   arg.substr(0, kMaxQuotedBytes - quoted.size()));
+  }
+  text += quoted;
+  if (is_module_command(args[0])) text += "(kvcluster has no modules, such as JSON or search)";
+  if (equals_ignoring_case(args[0], "failover"))
+    text += "(use `kvcluster transfer` to change the leader)";
+  return no_such_command(text);
+}
+
 Result<RequestInfo> encode_request(std::span<const BytesView> args, const Limits& limits,
                                    Bytes& out, const Caller& caller) {
   return encode_data_command(args, limits, caller, /*blocking=*/false, out);
@@ -122,6 +122,7 @@ Result<RequestInfo> encode_blocking_request(std::span<const BytesView> args, con
 }
 
 Status parse_request(const DataCommand& command, Call& call, Request& request) {
+  if (is_listed(command.name, call.caller.disabled)) return unknown_command(call.args);
   request.operation = command.operation;
   request.flags = command.request_flags;
   request.database = call.caller.database;

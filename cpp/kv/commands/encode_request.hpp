@@ -11,6 +11,7 @@ namespace kvcluster::kv {
 
 // Returns true if `name` is a data command, ignoring case.
 [[nodiscard]] bool is_data_command(BytesView name);
+[[nodiscard]] std::unexpected<Error> unknown_command(std::span<const BytesView> args);
 
 // Validates a command's arity, options, numbers and size, and appends the encoded request to `out`.
 // For KV.ONCE, the wrapped command is nested in the request. Leaves `out` unchanged on error.

@@ -191,7 +191,8 @@ struct Replica::Impl {
   Context context{options, now, core, state, outbox, timeouts, service, stopwatch, rehearser};
 
   script::LuaEngine scripts{options.script_cache_bytes, options.subscribers,
-                            std::bind_front(&Timekeeper::script_time_us, &timekeeper)};
+                            std::bind_front(&Timekeeper::script_time_us, &timekeeper),
+                            options.disabled_commands};
   DivergenceCheck hash_check{options.raft.self};
   ApplyLag lag;
   UsageReporter usage_reporter{context};

@@ -3,6 +3,7 @@ kv_test(frontend
     acl/acl_commands_test.cpp
     acl/password_history_test.cpp
     acl/stale_users_test.cpp
+    acl/users_file_test.cpp
     acl/users_test.cpp
     admin/cluster_commands_test.cpp
     admin/config_commands_test.cpp

@@ -1,6 +1,5 @@
 """`kvcluster redis-server` reads settings as redis-server does, and as its page says."""
 
-import hashlib
 import re
 import shlex
 import subprocess
@@ -19,6 +18,8 @@ from kvcluster.cli.redis_server.settings import ALIASES, FOR_LOADING, REFUSED, T
 from kvcluster.cli.redis_server.syntax import parse_file, parse_options
 from kvcluster.testing.waiting import wait_until
 from tests.harness.processes import killed_on_exit
+
+REFUSED_NAMES = [*REFUSED, *(alias for alias, name in ALIASES.items() if name in REFUSED)]
 
 
 def interpret(command: str, file: str = "") -> settings.Settings:
@@ -131,7 +132,7 @@ def test_syntax_matches_redis(tmp_path: Path, command: str, file: str) -> None:
         "--requirepass 'hunter2\n'",
         "--port '1 --requirepass hunter2'",
         "'--bind 0.0.0.0 --requirepass hunter2'",
-        "--user app on '>hunter2'",
+        "--rename-command CONFIG hunter2",
     ],
 )
 def test_errors_do_not_show_the_password(command: str) -> None:
@@ -140,7 +141,7 @@ def test_errors_do_not_show_the_password(command: str) -> None:
     assert "hunter2" not in str(error.value)
 
 
-@pytest.mark.parametrize("name", [*REFUSED, *ALIASES])
+@pytest.mark.parametrize("name", REFUSED_NAMES)
 def test_unsupported_feature_stops_the_start_unless_it_is_off(name: str) -> None:
     advice, harmless = REFUSED[ALIASES.get(name, name)]
     with pytest.raises(ValueError, match=f"line 2: {name} is not supported. {re.escape(advice)}"):
@@ -173,16 +174,6 @@ def test_flag_of_kvstore_is_not_ignored() -> None:
         interpret("--requirepass-file password")
 
 
-def test_default_user_is_accepted_only_as_config_rewrite_writes_it() -> None:
-    line = "user default on sanitize-payload {} ~* &* +@all\n".format
-    digest = "#" + hashlib.sha256(b"x").hexdigest()
-    interpret("", line("nopass"))
-    interpret("--requirepass x", line(digest))
-    for file in (line(digest), line("nopass -flushall"), line("nopass") + "requirepass x"):
-        with pytest.raises(ValueError, match="user is not supported"):
-            interpret("", file)
-
-
 def test_page_has_the_tables_of_the_code(repository: Path) -> None:
     page = (repository / "docs/reference/redis-settings.md").read_text()
     _, meaningful, refused, ignored, _ = page.split("\n## ")
@@ -191,7 +182,7 @@ def test_page_has_the_tables_of_the_code(repository: Path) -> None:
     rows = re.findall(r"^\| (`.+?`) \| (?:`(.+?)` )?\|", refused, re.MULTILINE)
     assert {name: value for names, value in rows for name in re.findall("`(.+?)`", names)} == {
         name: {None: "", "": '""'}.get(value, value)
-        for name in [*REFUSED, *ALIASES]
+        for name in REFUSED_NAMES
         for value in [REFUSED[ALIASES.get(name, name)].harmless]
     }
     assert [name for name in FOR_LOADING if f"`{name}`" not in ignored] == []

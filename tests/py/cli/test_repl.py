@@ -48,7 +48,7 @@ def test_non_utf8_input_is_accepted(repl: ShellDriver) -> None:
 def test_errors_do_not_exit_shell(repl: ShellDriver) -> None:
     assert "unknown command 'frob'; type help for a list" in repl.run_failing("frob")
     assert "has no modules" in repl.run_failing("json.get k")
-    for command in "FAILOVER", "failover to host 1", "SENTINEL failover mymaster":
+    for command in "FAILOVER", "failover to host 1":
         assert "`kvcluster transfer`" in repl.run_failing(command)
     assert "usage: status" in repl.run_failing("status now")
     assert "wrong number of arguments" in repl.run_failing("get")

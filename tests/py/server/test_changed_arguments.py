@@ -111,7 +111,7 @@ def test_password_that_was_left_out_once_keeps_the_users_on(secured, tmp_path):
                 create_user(cluster, 1)
             record = cluster.data_dir(1) / "PASSWORDS"
             cluster.wait_for(
-                lambda: bool(record.read_text()) == bool(options),  # noqa: B023
+                lambda: ("user:" in record.read_text()) != bool(options),  # noqa: B023
                 what="the record",
             )
             assert can_log_in(cluster, 1)

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <set>
 
+#include "base/check.hpp"
 #include "kv/acl/users.hpp"
 #include "kv/commands/command_table.hpp"
 
@@ -66,6 +67,15 @@ void encode_acl_deluser(std::span<const BytesView> names, Bytes& out) {
   Request request{.operation = kDeleteUsersCode};
   request.args.assign(names.begin(), names.end());
   encode(request, out);
+}
+
+void encode_user_changes(std::span<const Bytes> deleted, std::span<const User> defined,
+                         Bytes& out) {
+  std::vector<Bytes> commands(1);
+  encode_acl_deluser(std::vector<BytesView>(deleted.begin(), deleted.end()), commands.front());
+  for (const User& user : defined)
+    encode_acl_setuser(user.name, rules_of(user), commands.emplace_back());
+  KV_CHECK(encode_transaction({}, commands, {}, out), "the users must fit into one request");
 }
 
 void encode_applied_index(Bytes& out) { encode({.operation = Operation::kAppliedIndex}, out); }

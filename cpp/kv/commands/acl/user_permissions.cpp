@@ -13,8 +13,9 @@ namespace {
 
 // --- commands ---
 
-bool rule_matches(BytesView subject, const Command& command, BytesView first_arg,
+bool rule_matches(BytesView rule, const Command& command, BytesView first_arg,
                   std::span<const BytesView> categories) {
+  BytesView subject = rule.substr(1);
   if (subject.starts_with('@')) {
     return subject == "@all" || std::ranges::find(categories, subject) != categories.end();
   }
@@ -22,6 +23,10 @@ bool rule_matches(BytesView subject, const Command& command, BytesView first_arg
   if ((command.name == "sync" || command.name == "replconf") &&
       (subject == "kv.backup" || subject == "kv.backup|begin"))
     return true;
+  // SENTINEL FAILOVER is another way to transfer the leadership. Clients get "+sentinel" for
+  // discovery only.
+  if (command.name == "sentinel" && first_arg == "failover")
+    return subject == "kv.transfer" || subject == "sentinel|failover" || rule == "-sentinel";
   if (!subject.starts_with(command.name)) return false;
   subject.remove_prefix(command.name.size());
   return subject.empty() || (subject.front() == '|' && subject.substr(1) == first_arg);
@@ -31,9 +36,7 @@ bool rule_matches(BytesView subject, const Command& command, BytesView first_arg
 bool rules_allow(const std::vector<Bytes>& rules, const Command& command, BytesView first_arg) {
   const std::vector<BytesView> categories = kv::categories(command, first_arg);
   for (auto rule = rules.rbegin(); rule != rules.rend(); ++rule) {
-    if (rule_matches(BytesView(*rule).substr(1), command, first_arg, categories)) {
-      return rule->front() == '+';
-    }
+    if (rule_matches(*rule, command, first_arg, categories)) return rule->front() == '+';
   }
   return false;
 }

@@ -91,7 +91,7 @@ Status encode_imported_command(std::vector<BytesView>& words, Caller& caller, By
 }  // namespace
 
 Status parse_import_batch(BytesView commands, Call& call, Request& request) {
-  Caller caller{.user = call.caller.user};
+  Caller caller{.user = call.caller.user, .disabled = call.caller.disabled};
   std::vector<BytesView> words;
   std::vector<std::size_t> ends;
   for (BytesView rest = commands; !rest.empty();) {

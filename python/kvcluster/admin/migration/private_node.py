@@ -61,7 +61,8 @@ def build_directory(
         _state(scratch / "node").write_to(_counted(restore.feed, progress))
         restore.finish()
     omissions = [f"Metadata left out: {omission}" for omission in report.skipped_metadata]
-    warnings, names = [*report.warnings, *omissions], [n.decode(errors="replace") for n in users]
+    warnings = [*report.warnings, *omissions]
+    names = [n.decode(errors="replace") for n in users if n != b"kv.users-file"]  # kHistoryUser
     if 0 < (quota := int(settings.get("max-data-bytes") or 0)) < data_bytes:
         warnings.append(
             f"the data takes {data_bytes:,} bytes, but the stored maxmemory is {quota:,}. The node "

@@ -5,7 +5,7 @@ Their values are checked only so far that they cannot hide another option.
 
 # These take one number or keyword.
 _WORDS = """
-acl-pubsub-default acllog-max-len active-defrag-cycle-max active-defrag-cycle-min
+acllog-max-len active-defrag-cycle-max active-defrag-cycle-min
 active-defrag-cycle-us active-defrag-ignore-bytes active-defrag-max-scan-fields
 active-defrag-threshold-lower active-defrag-threshold-upper active-expire-effort activedefrag
 activerehashing always-show-logo aof-disable-auto-gc aof-load-corrupt-tail-max-size

@@ -96,6 +96,8 @@ TRANSLATED = {
     "dbfilename": Translation(lambda text: text and _file_name(text)),
     "save": Translation(_save_points),
     "requirepass": Translation(_password),
+    "aclfile": Translation(str),
+    "acl-pubsub-default": Translation(_choice({w: w for w in ("allchannels", "resetchannels")})),
     "protected-mode": Translation(_switch, "protected-mode"),
     "loglevel": Translation(_choice(_LOG_LEVELS), "log-level"),
     "maxmemory": Translation(_size, "max-data-bytes"),
@@ -106,6 +108,7 @@ TRANSLATED = {
     "notify-keyspace-events": Translation(str, "notify-keyspace-events"),
     "databases": Translation(_integer(1, 16), "databases"),
     "cluster-enabled": Translation(_switch, "cluster-enabled"),
+    "min-replicas-to-write": Translation(_integer(0, _INT_MAX)),
 }
 # These select the files that the first start loads, and that the node leaves for Redis.
 FOR_LOADING = {
@@ -122,15 +125,14 @@ class Refusal(NamedTuple):
 
 
 _REPLICATION = "Nodes replicate with Raft. List the other nodes in KVSTORE_PEERS instead"
-_USERS = "Set requirepass, and create other users once with ACL SETUSER. Users are persistent"
 REFUSED = {
     "replicaof": Refusal(f"{_REPLICATION}, or copy a Redis with `kvcluster import`", "no one"),
-    "min-replicas-to-write": Refusal(f"{_REPLICATION}. Every write then reaches a majority", "0"),
     "sentinel": Refusal("A cluster elects its own leader, and every node answers SENTINEL"),
     "loadmodule": Refusal("Modules cannot be loaded. Keep Redis if you need their commands"),
-    "user": Refusal(_USERS),
-    "aclfile": Refusal(_USERS, ""),
-    "rename-command": Refusal("Deny the command instead, as in ACL SETUSER default -flushall"),
+    "rename-command": Refusal(
+        'Only the new name "" works, which disables the command. To reserve a command for an '
+        "administrator, deny it to the other users, as in `user default on ... -flushall`"
+    ),
     "include": Refusal("Copy the included settings into one file"),
 }
 ALIASES = {"slaveof": "replicaof", "min-slaves-to-write": "min-replicas-to-write"}
@@ -146,7 +148,7 @@ _FOR_LISTENERS = (
 _KVSTORE_FLAGS = ("requirepass-file", "peer-secret-file", "advertise", "id", "join", "peers")
 # Settings with several values, and a separator.
 _LISTS = {"bind": " ", "save": " ", "eviction-databases": ","}
-_NAMES = {*TRANSLATED, *FOR_LOADING, *REFUSED, *ALIASES, *IGNORED}
+_NAMES = {*TRANSLATED, *FOR_LOADING, *REFUSED, *ALIASES, *IGNORED, "user"}
 _PASSWORDS = ("requirepass", "masterauth", "primaryauth")
 # Word processors and web pages replace two hyphens with one of these dashes.
 _OPTION = re.compile(r"(?<!\S)([-\u2010-\u2015\u2212]+)([\w-]*)")
@@ -155,6 +157,8 @@ _OPTION = re.compile(r"(?<!\S)([-\u2010-\u2015\u2212]+)([\w-]*)")
 class Settings(NamedTuple):
     values: dict[str, str]  # Converted, by Redis's name.
     ignored: list[str]
+    users: list[Directive]
+    disabled: list[str]  # The names of commands.
 
 
 def interpret(directives: Iterable[Directive]) -> Settings:
@@ -162,11 +166,19 @@ def interpret(directives: Iterable[Directive]) -> Settings:
     values: dict[str, str] = {}
     ignored: dict[str, None] = {}
     refused: list[Directive] = []
+    users: list[Directive] = []
+    disabled: list[str] = []
     for directive in directives:
         name = ALIASES.get(directive.name, directive.name)
         if name in _KVSTORE_FLAGS:
             variable = f"KVSTORE_{name.upper().replace('-', '_')}"
             raise ValueError(f"{directive.place}: {name} is not a Redis setting. Set {variable}")
+        if name == "user":
+            users.append(directive)
+            continue
+        if name == "rename-command" and directive.values[1:] == [""]:
+            disabled.append(directive.values[0].lower())
+            continue
         if name in REFUSED:
             if _is_harmless(directive, REFUSED[name]):
                 refused = [d for d in refused if ALIASES.get(d.name, d.name) != name]
@@ -178,8 +190,8 @@ def interpret(directives: Iterable[Directive]) -> Settings:
             raise ValueError(_describe_unknown(directive))
         if not directive.values or (_has_option(directive) and name not in _PASSWORDS):
             raise ValueError(
-                f"{directive.place}: {name} lacks a value, or has another option among its "
-                "values. Give each option a value, and pass it as a separate argument"
+                f"{directive.place}: {directive.name} lacks a value, or has another option among "
+                "its values. Give each option a value, and pass it as a separate argument"
             )
         if translation := TRANSLATED.get(name) or FOR_LOADING.get(name):
             values[name] = _convert(directive, translation)
@@ -191,10 +203,9 @@ def interpret(directives: Iterable[Directive]) -> Settings:
     if messages := [
         f"{d.place}: {d.name} is not supported. {REFUSED[ALIASES.get(d.name, d.name)].advice}"
         for d in refused
-        if not _restates_default_user(d, values.get("requirepass", ""))
     ]:
         raise ValueError("\n".join([*messages, "Remove these settings to start the node"]))
-    return Settings(values, list(ignored))
+    return Settings(values, list(ignored), users, disabled)
 
 
 def _describe_unknown(directive: Directive) -> str:
@@ -238,13 +249,3 @@ def _convert(directive: Directive, translation: Translation) -> str:
 
 def _is_harmless(directive: Directive, refusal: Refusal) -> bool:
     return " ".join(directive.values).lower() == refusal.harmless
-
-
-def _restates_default_user(directive: Directive, password: str) -> bool:
-    """Recognizes the line that CONFIG REWRITE adds to every file."""
-    if directive.name != "user" or directive.values[:1] != ["default"]:
-        return False
-    import hashlib  # Loads OpenSSL, which most starts do not need.
-
-    login = f"#{hashlib.sha256(os.fsencode(password)).hexdigest()}" if password else "nopass"
-    return set(directive.values[1:]) - {"sanitize-payload"} == {"on", login, "~*", "&*", "+@all"}

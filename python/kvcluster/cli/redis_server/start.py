@@ -22,7 +22,7 @@ from kvcluster.admin.migration.redis_files import (
 from kvcluster.admin.migration.start_plan import LoadFailed, StartOptions
 from kvcluster.cli.escaping import printable
 from kvcluster.cli.memory_file import memory_file
-from kvcluster.cli.redis_server import addresses, persistence, variables, volume
+from kvcluster.cli.redis_server import addresses, persistence, users, variables, volume
 from kvcluster.cli.redis_server.container import in_image, node_id
 from kvcluster.cli.redis_server.listeners import (
     command_socket_flags,
@@ -89,14 +89,15 @@ def main(arguments: Sequence[str]) -> None:
 def _start(arguments: Sequence[str]) -> None:
     if _variable("CONFIG"):
         raise ValueError("KVSTORE_CONFIG cannot be combined with Redis's settings. Run kvstore")
-    values, ignored = interpret(_read_directives(arguments))
+    values, ignored, user_directives, disabled = interpret(_read_directives(arguments))
     if ignored:
         _log("info", f"ignoring these Redis settings: {', '.join(ignored)}")
     if _variable("DATA_DIR"):
         _log("warn", "ignoring KVSTORE_DATA_DIR. Set the directory with --dir")
     if os.environ.pop("KVSTORE_DUMP_FILE", ""):
         _log("warn", "ignoring KVSTORE_DUMP_FILE. Set the file with --dir and --dbfilename")
-    flags = _flags(values)
+    flags = _flags(values) | {"disabled-commands": ",".join(disabled)}
+    user_lines = users.read_users(values, user_directives)
     try:
         program = find_binary("kvstore")
     except kvcluster.NodeFailed as error:
@@ -123,6 +124,7 @@ def _start(arguments: Sequence[str]) -> None:
             f"run: chown -R {os.geteuid()} {directory}"
         )
     os.umask(0o077)
+    flags |= _user_flags(values, user_lines)
     keeps_nothing = persistence.start_empty(values, data_dir, _warn, has_peers=_has_peers())
     _check_variables(values, flags, data_dir)
     # Any other dump is moved aside and keeps its space.
@@ -209,6 +211,12 @@ def _flags(values: dict[str, str]) -> dict[str, str]:
         flags.setdefault("protected-mode", "yes")
     if _has_peers() and not _variable("PEER_SECRET_FILE"):
         raise ValueError("peers need a shared secret. Set KVSTORE_PEER_SECRET_FILE on all nodes")
+    members = 2 if _variable("JOIN") else 1 + len(_variable("PEERS").replace(",", " ").split())
+    if (replicas := int(values.get("min-replicas-to-write", 0))) > members // 2:
+        raise ValueError(
+            f"min-replicas-to-write {replicas} needs {2 * replicas} members, because a write waits "
+            "for a majority. List the other nodes in KVSTORE_PEERS, or remove the setting"
+        )
     has_wildcard = any(map(addresses.is_wildcard, addresses.hosts(flags["host"])))
     if has_wildcard and not _variable("ADVERTISE"):
         if _variable("PEER_SECRET_FILE"):  # A container's own host name does not last.
@@ -217,6 +225,21 @@ def _flags(values: dict[str, str]) -> dict[str, str]:
     elif not _variable("ADVERTISE"):
         flags["advertise"] = addresses.advertised_host(flags["host"])
     return flags
+
+
+def _user_flags(values: dict[str, str], lines: list[list[bytes]]) -> dict[str, str]:
+    """Also empties `requirepass` in `values` if the default user's line takes its place."""
+    if users.replaces_password(lines, values.get("requirepass", "")):
+        _warn("ignoring requirepass, as Redis does, because the default user has other passwords")
+        values["requirepass"] = ""
+    if (rules := users.default_rules(lines)) and not {b"on", b"nopass"} <= set(rules):
+        values.setdefault("requirepass", "")
+    # Without any line, a single node deletes its earlier users, as Redis does. One member whose
+    # settings are missing must not delete those of a whole cluster.
+    is_given = lines or values.get("aclfile")
+    if not is_given and (_variable("PEER_SECRET_FILE") or _variable("USERS_FILE")):
+        return {}
+    return {"users-file": memory_file(os.fsdecode(b"\n".join(map(b" ".join, lines))))}
 
 
 def _maxmemory(values: dict[str, str], program: Path) -> int:

@@ -33,6 +33,27 @@ TEST_F(AclCommands, RulesMustNameKnownCommands) {
           {"ACL SETUSER u +client|ID +select|0", "OK"}});
 }
 
+TEST_F(AclCommands, RulesMayNameWhatOnlyRedisHas) {
+  expect({{"ACL SETUSER u +@all -DEBUG +debug|sleep -@array -json.set (-config|rewrite)", "OK"},
+          {"ACL SETUSER u -command|count", "OK"},
+          {"ACL DRYRUN u COMMAND COUNT", "... no permissions ..."},
+          {"ACL DRYRUN u COMMAND LIST", "OK"}});
+  for (const char* rule : {"-debg", "-@arra", "+hotkeys|gte", "+command|cont", "-jsn.set"})
+    expect(Bytes("ACL SETUSER u ") + rule, "-ERR ...: Unknown command or category name in ACL");
+}
+
+TEST_F(AclCommands, SentinelFailoverNeedsThePermissionToTransfer) {
+  for (const char* rules :
+       {"+sentinel", "+@all -kv.transfer", "+@all -@admin", "+@all -sentinel"}) {
+    expect(Bytes("ACL SETUSER u reset ") + rules, "OK");
+    expect("ACL DRYRUN u SENTINEL FAILOVER m", "... run the 'sentinel|failover' command");
+  }
+  for (const char* rules : {"+sentinel +kv.transfer", "+sentinel|failover", "+@admin"}) {
+    expect(Bytes("ACL SETUSER u reset ") + rules, "OK");
+    expect("ACL DRYRUN u SENTINEL FAILOVER m", "OK");
+  }
+}
+
 TEST_F(AclCommands, DeeplyNestedSelectorIsASyntaxError) {
   const Bytes rule = Bytes(400'000, '(') + Bytes(400'000, ')');
   EXPECT_TRUE(execute({"ACL", "SETUSER", "u", rule}).ends_with("Syntax error\r\n"));

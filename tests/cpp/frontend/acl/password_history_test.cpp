@@ -171,18 +171,77 @@ TEST_F(StartWithFirstPassword, RefusesThemAndRecordsNothingUntilTheyAreOff) {
   start();
   run();
   EXPECT_TRUE(is_on("dev"));
-  EXPECT_FALSE(clients.access().check_password("dev", "dev"));
-  EXPECT_TRUE(clients.access().check_password("default", "secret"));
+  TestClient& client = connect();
+  EXPECT_EQ(call(client, "AUTH dev dev"), "");
   EXPECT_TRUE(saved.empty());
+  release();
+  advance(std::chrono::milliseconds(10));
+  EXPECT_THAT(replies(client), ::testing::StartsWith("-WRONGPASS"));
 }
 
 TEST_F(StartWithFirstPassword, KeepsUsersIfTheDefaultUserWasClosed) {
   call("ACL SETUSER default >secret");
   start();
-  EXPECT_TRUE(clients.access().check_password("dev", "dev"));
   run();
   EXPECT_TRUE(is_on("dev"));
   EXPECT_FALSE(saved.empty());
+}
+
+class LostPassword : public ClientsTest {
+ protected:
+  LostPassword() {
+    start("secret");
+    call("AUTH secret;ACL SETUSER app on >app +@all;ACL SETUSER old on >old +@all");
+    start("");
+  }
+
+  void start(const char* password) {
+    replace_node();
+    open_with(password);
+  }
+  void open_with(const char* password) {
+    options.password = password;
+    clients.passwords().open(saved, [this](const PasswordHashes& lines) { saved = lines; });
+    run();
+  }
+  [[nodiscard]] bool is_on(const char* user) const { return state.users()->at(user).enabled; }
+
+  std::optional<PasswordHashes> saved;
+};
+
+TEST_F(LostPassword, ItsReturnTurnsOffOnlyNewAndChangedUsers) {
+  call("ACL SETUSER dev on nopass;ACL SETUSER old >added");
+  start("");
+  start("secret");
+  EXPECT_FALSE(is_on("dev"));
+  EXPECT_FALSE(is_on("old"));
+  EXPECT_TRUE(is_on("app"));
+  call("AUTH secret;ACL SETUSER dev on");
+  start("secret");
+  EXPECT_TRUE(is_on("dev"));
+}
+
+// The connections stand for those of another member.
+TEST_F(LostPassword, ItsReturnClosesTheirConnections) {
+  const TestClient& app = connect_with("AUTH app app");
+  const TestClient& dev = connect_with("ACL SETUSER dev on nopass +@all;AUTH dev x");
+  call("ACL SETUSER dev off");
+  open_with("secret");
+  EXPECT_TRUE(app.is_open);
+  EXPECT_FALSE(dev.is_open);
+}
+
+TEST_F(LostPassword, AnotherPasswordOfTheDefaultUserProtectsNobody) {
+  call("ACL SETUSER dev on nopass;ACL SETUSER default >other");
+  start("secret");
+  EXPECT_FALSE(is_on("dev"));
+  EXPECT_TRUE(state.users()->at("default").passwords.empty());
+}
+
+TEST_F(LostPassword, OperatorWhoKnowsItCanKeepTheUsers) {
+  call("ACL SETUSER dev on nopass;ACL SETUSER default >secret");
+  start("secret");
+  EXPECT_TRUE(is_on("dev"));
 }
 
 }  // namespace

@@ -69,6 +69,14 @@ TEST_F(ClusterCommands, TransferNeedsAnotherVoter) {
   EXPECT_TRUE(view.transfers.empty());
 }
 
+TEST_F(ClusterCommands, SentinelFailoverNeedsAConnectedVoter) {
+  member(3).role = raft::MemberRole::kLearner;
+  expect("SENTINEL FAILOVER mymaster", "OK");
+  member(2).connected = false;
+  expect("SENTINEL FAILOVER mymaster", "-NOGOODSLAVE ...");
+  EXPECT_EQ(view.transfers, std::vector{kNoNode});
+}
+
 TEST_F(ClusterCommands, UpgradeStatusNamesWhatIsMissing) {
   view.upgrade_state = {kFirstLevel, kSecondLevel, {"node 3 is down"}};
   expect("KV.UPGRADE STATUS", "[level :1 next :2 missing [node 3 is down]]");

@@ -56,6 +56,7 @@ const std::multimap<BytesView, BytesView> kArguments = {{"acl|deluser", "other"}
                                                         {"replconf", "CAPA EOF"},
                                                         {"replconf", "RDB-ONLY 1"},
                                                         {"select", "2"},
+                                                        {"sentinel|failover", "m"},
                                                         {"sentinel|get-master-addr-by-name", "m"},
                                                         {"sentinel|master", "m"},
                                                         {"sentinel|replicas", "m"},
