@@ -1,12 +1,15 @@
 """Tests the tasks of a simulation, and the recipes in them."""
 
+import fcntl
 import queue
 import signal
 import socket
+import sqlite3
 import sys
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
 from functools import partial
 
 import pytest
@@ -96,6 +99,22 @@ def test_killed_task_frees_its_lock_and_is_unwound_only_at_the_end(kind):
     assert len(cleanups) == 3
     assert lock.acquire(False)
     assert not ThreadPoolExecutor(1).submit(lock.acquire, False).result()
+
+
+def test_killed_task_loses_its_file_lock_and_its_transaction(kv_sim, tmp_path):
+    def work():
+        database = sqlite3.connect(tmp_path / "data", timeout=0)
+        with (tmp_path / "lock").open("w") as file, closing(database), database:
+            fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            database.execute("CREATE TABLE IF NOT EXISTS mails (number)")
+            database.execute("INSERT INTO mails VALUES (1)")
+            time.sleep(5)
+            return database.execute("SELECT * FROM mails").fetchall()
+
+    task = kv_sim.spawn(work)
+    kv_sim.sleep(1)
+    task.restart()
+    assert task.result() == [(1,)]
 
 
 def test_successor_can_use_the_queue_and_pool_of_a_killed_task(kv_sim):

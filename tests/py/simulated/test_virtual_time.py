@@ -243,8 +243,10 @@ def test_everything_is_restored(error):
     assert time.time() > START + 10**6
 
 
-def test_client_that_outlives_a_cluster_reaches_the_next():
-    client = redis.from_url("redis://kvcluster.invalid")
+@pytest.mark.parametrize("has_one_connection", [False, True])
+def test_client_that_outlives_a_cluster_reaches_the_next(has_one_connection):
+    with SimulatedCluster(1) as cluster:
+        client = redis.from_url(cluster.url, single_connection_client=has_one_connection)
     for _ in range(2):
         with SimulatedCluster(1):
             assert client.incr("n") == 1

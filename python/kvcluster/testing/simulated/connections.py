@@ -166,6 +166,11 @@ class Socket:
         hub.by_file[self._file] = self
 
     @property
+    def is_left_over(self) -> bool:
+        """Whether it has outlived its cluster."""
+        return self._hub.is_closed
+
+    @property
     def events(self) -> int:
         """What `poll` reports."""
         is_writable = self.node or self._connect_error
@@ -202,8 +207,8 @@ class Socket:
 
     def sendall(self, data: bytes, flags: int = 0) -> None:
         self._check_open()
-        if self._hub.is_closed:
-            raise _os_error(errno.EPIPE)
+        if self.is_left_over:  # As in TCP, only the next read fails.
+            return
         self._scheduler.check_alive()
         self.user, self._empty_polls = self._scheduler.group, 0
         if self.is_observed:
@@ -303,7 +308,7 @@ class Socket:
         self._hub.by_id[self._id] = self
 
     def _is_readable(self) -> bool:
-        if self._input or self.is_closed or self._hub.is_closed:
+        if self._input or self.is_closed or self.is_left_over:
             return True
         return self._has_ended and not any(each.calls_function for each in self._running.values())
 

@@ -22,7 +22,7 @@ from kvcluster.client import sessions
 from kvcluster.testing import clock
 from kvcluster.testing.simulated.connections import Connections
 from kvcluster.testing.simulated.event_loops import simulate_event_loops
-from kvcluster.testing.simulated.libraries import adapt_libraries
+from kvcluster.testing.simulated.libraries import Libraries
 from kvcluster.testing.simulated.locks import Locks
 from kvcluster.testing.simulated.patches import Function, Patches, simulate
 from kvcluster.testing.simulated.polling import simulate_polling
@@ -42,7 +42,8 @@ def intercepting(scheduler: Scheduler, connections: Connections, seed: int) -> I
     with Patches() as patches:
         patches.callback(restore_builtins)
         pools = Pools(scheduler, patches)
-        randomness = _Randomness(scheduler, seed, lambda: adapt_libraries(patches, pools))
+        libraries = Libraries(patches, pools)
+        randomness = _Randomness(scheduler, seed, libraries.adapt)
         randomness.install(patches)
         _simulate_clocks(scheduler, randomness.is_importing)
         patches.replace(clock, "is_virtual", lambda: scheduler.has_turn)
@@ -50,9 +51,9 @@ def intercepting(scheduler: Scheduler, connections: Connections, seed: int) -> I
         simulate_threads(scheduler, patches, randomness.is_importing)
         pools.install()
         simulate_sockets(connections, patches)
-        simulate_polling(connections)
+        simulate_polling(connections, patches)
         simulate_event_loops(connections, patches)
-        adapt_libraries(patches, pools)
+        libraries.adapt()
         patches.callback(sessions._pool_of.cache_clear)
         sessions._pool_of.cache_clear()
         if gc.isenabled():  # A collection closes sockets, at a time that earlier tests decide.

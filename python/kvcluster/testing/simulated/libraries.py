@@ -1,28 +1,62 @@
-"""Adapts the libraries that keep a pool of threads, or whose order of work depends on addresses."""
+"""Adapts the libraries that keep state for their process, or order their work by addresses."""
 
 from __future__ import annotations
 
 import sys
+import threading
+import uuid
+from collections import defaultdict
 from collections.abc import Iterable, Iterator
+from types import SimpleNamespace
 from typing import Any
 
 from kvcluster.testing.simulated.patches import Patches
 from kvcluster.testing.simulated.threads import Pools
 
-# These iterate over sets of coroutines, cancel scopes, callbacks or channels.
-_UNORDERED_MODULES = (
-    *("asyncio.tasks", "anyio._backends._asyncio"),
-    *("kombu.asynchronous.hub", "kombu.transport.redis"),
-)
+_ANYIO = "anyio._backends._asyncio"
 
 
-def adapt_libraries(patches: Patches, pools: Pools) -> None:
-    """Adapts those that are imported. Idempotent."""
-    for module in filter(None, map(sys.modules.get, _UNORDERED_MODULES)):
-        if "set" not in vars(module):
-            patches.replace(module, "set", _OrderedSet)
-            if pool := getattr(module, "WorkerThreadPool", None):  # Older anyio has one per loop.
-                pools.add(pool, lambda shared: type(shared)())
+class Libraries:
+    """Replaces global names of the modules that are imported."""
+
+    def __init__(self, patches: Patches, pools: Pools) -> None:
+        self._patches, self._pools = patches, pools
+        oids: defaultdict[object, str] = defaultdict(lambda: str(uuid.uuid4()))
+        self._waiting: dict[str, dict[str, object]] = {
+            # These iterate over sets of coroutines, cancel scopes, callbacks or channels.
+            "asyncio.tasks": {"set": _OrderedSet},
+            _ANYIO: {"set": _OrderedSet},
+            "kombu.asynchronous.hub": {"set": _OrderedSet},
+            "kombu.transport.redis": {"set": _OrderedSet},
+            # The names of reply queues would depend on the process ID and on addresses.
+            "kombu.common": {
+                "_node_id": 0,
+                "generate_oid": lambda *of: oids[threading.current_thread(), of[-1]],
+            },
+            # The messages of a killed worker would be restored when pytest exits.
+            "kombu.transport.virtual.base": {
+                "Finalize": lambda *_, **__: SimpleNamespace(cancel=lambda: None)
+            },
+            "kombu.pools": {},
+            # A worker would reuse the loop of a killed one, and forbid `result.get()` in the test.
+            "celery.worker.components": {
+                "get_event_loop": lambda: None,
+                "set_event_loop": lambda loop: loop,
+                "_set_task_join_will_block": lambda _: None,
+            },
+        }
+
+    def adapt(self) -> None:
+        """Adapts the modules that have been imported since the last call."""
+        for name in [name for name in self._waiting if name in sys.modules]:
+            module, values = sys.modules[name], self._waiting.pop(name)
+            if name == _ANYIO and hasattr(module, "WorkerThreadPool"):  # Or each loop has a pool.
+                self._pools.add(module.WorkerThreadPool, lambda shared: type(shared)())
+            elif name == "kombu.pools":  # Its connections remember the queues of earlier runs.
+                values["connections"] = module.Connections(module.use_global_limit)
+                values["producers"] = module.Producers(module.use_global_limit)
+            for attribute, value in values.items():
+                self._patches.replace(module, attribute, value)
 
 
 class _OrderedSet(set[Any]):

@@ -4,17 +4,29 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import fcntl
 import queue
 import re
 import threading
+import weakref
 from collections import Counter, defaultdict
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from functools import partial
 from typing import Any
 
 from kvcluster._core.sim import redirect
 from kvcluster.testing.simulated.patches import Function, Patches, is_caller_real, simulate
 from kvcluster.testing.simulated.scheduler import Scheduler
+
+try:
+    import sqlite3.dbapi2
+
+    class _Database(sqlite3.Connection):
+        """Unlike its base, it supports weak references."""
+
+    _SQLITE_MODULES = [sqlite3, sqlite3.dbapi2]
+except ImportError:  # Python can be built without it.
+    _SQLITE_MODULES = []
 
 
 class Locks:
@@ -23,6 +35,8 @@ class Locks:
     def __init__(self, scheduler: Scheduler, patches: Patches) -> None:
         self._scheduler, self._patches = scheduler, patches
         self._last_takers: dict[Any, int] = {}
+        self._file_takers: dict[int, int] = {}
+        self._databases: weakref.WeakKeyDictionary[Any, int] = weakref.WeakKeyDictionary()
         # By process: the net acquisitions of each semaphore, and each asyncio lock's first state.
         self._tokens: defaultdict[Any, Counter[object]] = defaultdict(Counter)
         self._first_states: defaultdict[object, dict[Any, dict[str, Any]]] = defaultdict(dict)
@@ -39,14 +53,23 @@ class Locks:
             self._patches.wrap(semaphore, "release", self._return_tokens)
         for primitive in (asyncio.Lock, asyncio.Semaphore):
             self._patches.wrap(primitive, "acquire", self._acquire_in_loop)
+        self._patches.wrap(fcntl, "flock", self._lock_file)
+        for module in _SQLITE_MODULES:
+            self._patches.wrap(module, "connect", self._open_database)
         self._scheduler.while_dead = self._abandon
 
     @contextlib.contextmanager
     def _abandon(self) -> Iterator[None]:
         """Frees the locks of the calling thread, and takes them back for its unwinding."""
         me, process = threading.get_ident(), self._scheduler.process
+        for fd in _taken_by(me, self._file_takers):
+            with contextlib.suppress(OSError):  # It is closed.
+                fcntl.flock(fd, fcntl.LOCK_UN)
+        for database in _taken_by(me, self._databases):
+            with contextlib.suppress(database.Error):
+                database.rollback()
         with contextlib.ExitStack() as retake:
-            for lock in [lock for lock, taker in self._last_takers.items() if taker == me]:
+            for lock in _taken_by(me, self._last_takers):
                 while lock._is_owned() if hasattr(lock, "_is_owned") else lock.locked():
                     lock.release()
                     retake.callback(lock.acquire, False)
@@ -113,6 +136,21 @@ class Locks:
         if self._scheduler.has_turn:
             self._first_states[self._scheduler.process].setdefault(primitive, {**vars(primitive)})
         return original(primitive)
+
+    def _lock_file(self, original: Function, file: Any, operation: int) -> None:
+        original(file, operation)
+        self._file_takers[file if isinstance(file, int) else file.fileno()] = threading.get_ident()
+
+    def _open_database(self, original: Function, *args: Any, **kwargs: Any) -> Any:
+        is_plain = len(args) < 6 and "factory" not in kwargs
+        database = original(*args, **kwargs, **{"factory": _Database} if is_plain else {})
+        if is_plain:
+            self._databases[database] = threading.get_ident()
+        return database
+
+
+def _taken_by(thread: int, takers: Mapping[Any, int]) -> list[Any]:
+    return [each for each, taker in list(takers.items()) if taker == thread]
 
 
 def _is_free(lock: Any) -> bool:

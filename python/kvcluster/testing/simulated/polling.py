@@ -8,17 +8,20 @@ from __future__ import annotations
 import asyncio
 import errno
 import select
+import socket
+import weakref
 from collections import Counter
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from functools import partial
 from types import SimpleNamespace
 from typing import Any
 
 from kvcluster.testing.simulated.connections import Connections, Socket
-from kvcluster.testing.simulated.patches import Function, caller, simulate
+from kvcluster.testing.simulated.patches import Function, Patches, caller, simulate
 from kvcluster.testing.simulated.scheduler import Killed
 
 _Events = list[tuple[int, int]]
+_Peers = weakref.WeakValueDictionary[int, socket.socket]  # The other end of a socket pair.
 _ALL_EVENTS = select.POLLIN | select.POLLPRI | select.POLLOUT
 # The other events for which Linux's `select` reports a file as readable or writable.
 _ALSO_SELECTED = Counter(
@@ -33,8 +36,8 @@ _MAX_CANCELLATIONS = 20
 class _Poller:
     """The simulated sockets of a `poll` or `epoll` object. The real object has the other files."""
 
-    def __init__(self, hub: Connections) -> None:
-        self._hub, self._scheduler = hub, hub.scheduler
+    def __init__(self, hub: Connections, peers: _Peers) -> None:
+        self._hub, self._scheduler, self._peers = hub, hub.scheduler, peers
         self._sockets: dict[int, tuple[Socket, int]] = {}
         self._real_files: set[int] = set()
         self._busy_iterations = self._cancellations = 0
@@ -63,20 +66,20 @@ class _Poller:
         seconds = None if seconds is None or seconds < 0 else seconds
         if (loop := asyncio._get_running_loop()) is not None and caller() == "asyncio":
             return self._poll_for_loop(loop, look, seconds)
-        if self._real_files and not self._sockets:  # Like other real I/O, it takes no virtual time.
+        is_real = self._has_real_io(self._real_files)
+        if is_real and not self._sockets:  # Like other real I/O, it takes no virtual time.
             return poll_real(seconds)
         if events := look():
             return events
         if seconds == 0:
             seconds = max((end.count_empty_poll() for end, _ in self._sockets.values()), default=0)
         if seconds != 0:
-            self._scheduler.wait(look, seconds, is_real=bool(self._real_files))
+            self._scheduler.wait(look, seconds, is_real=is_real)
             return look()
         return []
 
     def _poll_for_loop(self, loop: Any, look: Callable[[], _Events], seconds: Any) -> _Events:
-        # The selector also has the socket through which other threads wake the loop.
-        is_real = len(loop._selector.get_map()) > len(self._sockets) + 1
+        is_real = self._has_real_io(loop._selector.get_map().keys() - {loop._ssock.fileno()})
         try:
             if not (events := look()) and seconds != 0:
                 self._busy_iterations = 0
@@ -94,12 +97,25 @@ class _Poller:
                 task.cancel()
             return []
 
+    def _has_real_io(self, files: Iterable[int]) -> bool:
+        """Ignores the pairs of non-blocking sockets through which threads wake a loop."""
+        peers = (self._peers.get(fd) for fd in files if fd not in self._sockets)
+        return any(peer is None or peer.fileno() < 0 or peer.getblocking() for peer in peers)
 
-def simulate_polling(hub: Connections) -> None:
+
+def simulate_polling(hub: Connections, patches: Patches) -> None:
     epolls: dict[object, _Poller] = {}
+    peers = _Peers()
+
+    def create_pair(original: Function, *args: Any, **kwargs: Any) -> Any:
+        left, right = original(*args, **kwargs)
+        peers.update({left.fileno(): right, right.fileno(): left})
+        return left, right
 
     def poller_of(method: Any) -> _Poller:
-        return epolls.get(method.__self__) or epolls.setdefault(method.__self__, _Poller(hub))
+        if method.__self__ not in epolls:
+            epolls[method.__self__] = _Poller(hub, peers)
+        return epolls[method.__self__]
 
     def poll_epoll(original: Any, timeout: float | None = None, maxevents: int = -1) -> _Events:
         if original.__self__ not in epolls and caller() != "asyncio":  # It has only older files.
@@ -109,7 +125,7 @@ def simulate_polling(hub: Connections) -> None:
         return events[:maxevents] if maxevents > 0 else events
 
     def create_poll(original: Function) -> Any:
-        real, poller = original(), _Poller(hub)
+        real, poller = original(), _Poller(hub, peers)
         return SimpleNamespace(
             register=partial(poller.register, real.register),
             modify=partial(poller.register, real.modify),
@@ -139,6 +155,7 @@ def simulate_polling(hub: Connections) -> None:
         simulate(sample.poll, poll_epoll)
     simulate(select.poll, create_poll)
     simulate(select.select, select_files)
+    patches.wrap(socket, "socketpair", create_pair)
 
 
 def _number(file: Any) -> int:

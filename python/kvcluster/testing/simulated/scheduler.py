@@ -207,6 +207,8 @@ class Scheduler:
             raise Killed
         if self.failure is not None and me is self._main:
             raise self.failure
+        if self._is_closing:
+            raise SimulationError("the simulated cluster is closed")
         return me
 
     def start(self, thread: threading.Thread, group: ThreadGroup | None = None) -> None:
@@ -258,20 +260,17 @@ class Scheduler:
     def close(self) -> None:
         """Unwinds all other threads. The dead ones come last, because they need their locks."""
         self._is_closing = True
-        if len(self._threads) == 1:
-            return
-        self.failure = self.failure or SimulationError("the simulated cluster is closed")
         with _silence():
             while len(self._threads) > 1:
                 victim = min(reversed(self._threads[1:]), key=lambda each: each.is_dead)
                 victim.kills = victim.kills or 1
                 self._switch(self._main, victim)
-            gc.collect(0)  # Nothing has been collected since the start.
+            gc.collect(0)  # Finalizers of the run must not wait for the cluster in real time.
 
     def _pick(self) -> _Thread:
         self.is_picking = True
         try:
-            while self.failure is None:
+            while self.failure is None and not self._is_closing:
                 now = self.now()
                 while self._timers and self._timers[0][0] <= now:
                     heapq.heappop(self._timers)[2]()

@@ -6,7 +6,6 @@ import _socket
 import asyncio
 import socket
 import ssl
-import weakref
 from typing import Any
 
 import redis
@@ -71,8 +70,12 @@ def simulate_sockets(hub: Connections, patches: Patches) -> None:
     def connect_redis(original: Function, connection: redis.Connection) -> Any:
         if hasattr(sock := original(connection), "_end"):
             sock._end.is_observed = not isinstance(connection, DirectConnection)
-            patches.callback(_disconnect, weakref.ref(connection))
         return sock
+
+    def send_redis(original: Function, connection: Any, *args: Any, **kwargs: Any) -> None:
+        if hasattr(connection._sock, "_end") and connection._sock._end.is_left_over:
+            connection.disconnect()  # A client that has outlived its cluster starts afresh.
+        original(connection, *args, **kwargs)
 
     patches.wrap(socket.socket, "connect", connect)
     patches.wrap(asyncio.selector_events.BaseSelectorEventLoop, "sock_connect", connect_in_loop)
@@ -81,12 +84,7 @@ def simulate_sockets(hub: Connections, patches: Patches) -> None:
     patches.wrap(ssl.SSLContext, "wrap_socket", refuse_tls)
     patches.wrap(ssl.SSLContext, "wrap_bio", refuse_tls)
     patches.wrap(redis.Connection, "_connect", connect_redis)
-
-
-def _disconnect(reference: weakref.ref[Any]) -> None:
-    """Lets a client that outlives the cluster start afresh."""
-    if (connection := reference()) is not None and hasattr(connection._sock, "_end"):
-        connection.disconnect()
+    patches.wrap(redis.Connection, "send_packed_command", send_redis)
 
 
 def _is_simulated(host: object) -> bool:
