@@ -134,7 +134,7 @@ def kvcluster(
             leader = cluster.wait_for_leader(timeout=60)
             ids = sorted(cluster.ids, key=lambda node: node != leader)
             return [
-                Node(cluster.port(node), cluster.pid(node), cluster._http_ports[node].number)
+                Node(cluster.port(node), cluster.pid(node), cluster._local.http_ports[node].number)
                 for node in ids
             ]
 

@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from typing import Generic, TypeVar
 
-from kvcluster.testing.cluster_url import ClusterUrl
+from kvcluster.testing.cluster_view import ClusterView
 from kvcluster.testing.command_faults import (
     Command,
     CommandFault,
@@ -39,7 +39,7 @@ class Trial(Generic[T]):
     error: Exception | None
 
 
-class ClusterCommands(ClusterUrl):
+class ClusterCommands(ClusterView):
     """The faults that hit one command of a client from `url`, `client` or `async_client`."""
 
     def __init__(self, ids: Iterable[int]) -> None:
@@ -134,10 +134,8 @@ class ClusterCommands(ClusterUrl):
     @abstractmethod
     def recover(self) -> None: ...
 
-    def _end_test(self) -> None:
-        """Raises or warns if the test must not pass."""
-        self.assert_no_node_failed()
-        self.check_faults()
+    @abstractmethod
+    def _require_faults(self) -> object: ...
 
     def _unfired_faults(self) -> list[str]:
         return self._command_faults.unfired

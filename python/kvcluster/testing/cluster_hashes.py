@@ -53,11 +53,13 @@ class ClusterHashes(ClusterView):
 
     def hash(self, node: int) -> Checksums:
         """Returns the node's checksums (`KV.HASH`). The call is cheap enough to poll."""
-        return replies.checksums(self._query(node, ["KV.HASH"]))
+        return replies.checksums(self._queries.ask(node, ["KV.HASH"]))
 
     def full_hash(self, node: int) -> StateHash:
         """Returns the state hash (`KV.HASH FULL`). The node blocks while it reads all its data."""
-        reply = self._query(node, ["KV.HASH", "FULL"], attempt_timeout=_FULL_HASH_ATTEMPT_SECONDS)
+        reply = self._queries.ask(
+            node, ["KV.HASH", "FULL"], attempt_timeout=_FULL_HASH_ATTEMPT_SECONDS
+        )
         return replies.state_hash(reply)
 
     def content_hash(self, *, timeout: float = WAIT_SECONDS) -> ContentHash:

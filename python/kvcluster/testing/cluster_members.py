@@ -6,11 +6,11 @@ from abc import abstractmethod
 
 from kvcluster.client import replies
 from kvcluster.errors import Unavailable
-from kvcluster.testing.cluster_faults import ClusterFaults
+from kvcluster.testing.cluster_processes import ClusterProcesses
 from kvcluster.testing.waiting import WAIT_SECONDS
 
 
-class ClusterMembers(ClusterFaults):
+class ClusterMembers(ClusterProcesses):
     """The membership changes of a cluster."""
 
     def add_node(self, *, replaces: int | None = None, timeout: float = WAIT_SECONDS) -> int:
@@ -36,7 +36,7 @@ class ClusterMembers(ClusterFaults):
 
     def start_joining(self, *, replaces: int | None = None) -> int:
         """Like `add_node`, but returns immediately. Poll `membership_changed` for completion."""
-        node = max(self._addresses) + 1  # A removed node keeps its directory.
+        node = max(self._nodes.addresses) + 1  # A removed node keeps its directory.
         self._plan_joining(node, replaces)
         self.ids.append(node)
         self._record(node, "added", f"node {node} joins")
@@ -74,7 +74,7 @@ class ClusterMembers(ClusterFaults):
         if (leader := self.leader()) is None:
             return False
         try:
-            reply = self._query(leader, ["KV.MEMBER", "LIST"], timeout=0)
+            reply = self._queries.ask(leader, ["KV.MEMBER", "LIST"], timeout=0)
         except Unavailable:
             return False
         roles = {member.id: member.role for member in replies.members(reply)}
@@ -93,14 +93,10 @@ class ClusterMembers(ClusterFaults):
             self.kill(node)
         else:
             self._after_exit(node)
-        self._remember_failure(node)
+        self._nodes.remember_failure(node)
         self.ids.remove(node)
-        self._forget(node)
+        del self._nodes.processes[node]
 
     @abstractmethod
     def _plan_joining(self, node: int, replaces: int | None) -> None:
-        """Prepares a node that joins the running nodes, and enters it in `_addresses`."""
-
-    @abstractmethod
-    def _forget(self, node: int) -> None:
-        """Removes the node from `_processes`."""
+        """Prepares a node that joins the running nodes, and enters its address in `_nodes`."""

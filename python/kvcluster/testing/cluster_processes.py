@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from abc import abstractmethod
 
-from kvcluster.testing.cluster_commands import ClusterCommands
+from kvcluster.testing.cluster_view import ClusterView
 from kvcluster.testing.waiting import WAIT_SECONDS
 
 
-class ClusterProcesses(ClusterCommands):
+class ClusterProcesses(ClusterView):
     """The process faults of a cluster."""
 
     def kill(self, node: int) -> None:
@@ -23,9 +23,9 @@ class ClusterProcesses(ClusterCommands):
         killed = self.running
         for node in killed:
             self._record(node, "killed", f"node {node} killed with SIGKILL")
-            self._processes[node].send_kill()
+            self._nodes.processes[node].send_kill()
         for node in killed:
-            self._processes[node].wait()
+            self._nodes.processes[node].wait()
             self._after_exit(node)
 
     def stop(self, node: int) -> int:
@@ -54,20 +54,17 @@ class ClusterProcesses(ClusterCommands):
         """Restarts the node on its data, killing it first if it is running."""
         if self._process(node).running:
             self.kill(node)
-        self._remember_failure(node)
+        self._nodes.remember_failure(node)
         self._record(node, "restarted", f"node {node} restarted")
         self._launch(node)
         self._disconnect_lost_nodes()  # The node may complete a majority that excludes others.
 
     @abstractmethod
     def _launch(self, node: int) -> None:
-        """Starts a process, and enters it in `_processes`."""
+        """Starts a process, and enters it in `_nodes`."""
 
-    def _remember_failure(self, node: int) -> None:
-        """Keeps the failure of a process that is about to be replaced or forgotten."""
-        process = self._processes[node]
-        if process not in self._reported and (failure := process.failure):
-            self._past_failures.append(failure)
+    @abstractmethod
+    def _disconnect_lost_nodes(self) -> None: ...
 
     def _after_exit(self, node: int) -> None:
         self._disconnect_lost_nodes()

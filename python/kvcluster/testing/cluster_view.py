@@ -4,40 +4,28 @@ from __future__ import annotations
 
 import contextlib
 from abc import ABC, abstractmethod
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable
 from typing import Any, NamedTuple, TypeVar
 
 import redis
 from redis.backoff import NoBackoff
-from redis.maint_notifications import MaintNotificationsConfig
 from redis.retry import Retry
 
 from kvcluster.asyncio import Client as AsyncClient
 from kvcluster.client import replies
-from kvcluster.client.directory import Address
-from kvcluster.client.error_reply import ErrorReply
-from kvcluster.client.redis_versions import NO_DRIVER_INFO, read_response
 from kvcluster.client.replies import KeyValue, Member, NodeStatus, text
 from kvcluster.client.sync import Client
-from kvcluster.errors import KvError, NodeFailed, Timeout, Unavailable, from_reply
+from kvcluster.errors import KvError, Timeout, Unavailable
 from kvcluster.process.timeline import Event
 from kvcluster.testing import clock
+from kvcluster.testing.action_log import ActionLog
 from kvcluster.testing.cluster_parts import Process
+from kvcluster.testing.node_queries import NodeQueries
+from kvcluster.testing.node_table import NodeTable
 from kvcluster.testing.waiting import WAIT_SECONDS, attach_note, wait_until
-from kvcluster.text.wording import format_list, nodes
+from kvcluster.text.wording import nodes
 
 T = TypeVar("T")
-# A query that gets no reply in this time is repeated on a new connection.
-_ATTEMPT_SECONDS = 5.0
-# The faults that last, and the actions that end them.
-_ENDED_BY = {
-    **dict.fromkeys(["killed", "terminated"], ("restarted",)),
-    "paused": ("resumed", "killed", "terminated"),
-    **dict.fromkeys(["partitioned", "cut", "ring", "degraded"], ("healed", "healed_links")),
-    **dict.fromkeys(["delayed_connections", "silenced_connections"], ("healed",)),
-    **dict.fromkeys(["slow_disk", "hung_disk", "short_writes"], ("healed", "healed_disk")),
-    "full_disk": ("healed", "healed_disk", "freed_disk"),
-}
 
 
 class Progress(NamedTuple):
@@ -48,10 +36,6 @@ class Progress(NamedTuple):
     applied_index: int
     last_index: int
     durable_index: int
-
-
-class _NoReplyError(Unavailable):
-    """A running node did not reply to a query."""
 
 
 class ClusterView(ABC):
@@ -68,17 +52,11 @@ class ClusterView(ABC):
     """
 
     def __init__(self, ids: Iterable[int]) -> None:
-        self.ids = list(ids)
+        self._nodes: NodeTable[Any] = NodeTable(ids)
+        self._queries = NodeQueries(self._nodes, self.node_client)
+        self._actions = ActionLog()
+        self.ids = self._nodes.ids
         self.client_options: dict[str, Any] = {}
-        self._addresses: dict[int, Address] = {}  # Of current and former members.
-        self._processes: Mapping[int, Process] = {}
-        self._actions: list[Event] = []
-        self._test_start: Event | None = None
-        self._probes: dict[int, redis.Redis] = {}
-        self._query_errors: dict[int, str] = {}  # A successful query removes the entry.
-        self._cut_links: frozenset[tuple[int, int]] = frozenset()
-        self._past_failures: list[str] = []  # Of replaced processes, and not yet reported.
-        self._reported: set[Process] = set()
 
     @property
     def password(self) -> str | None:
@@ -88,7 +66,7 @@ class ClusterView(ABC):
     @property
     def running(self) -> list[int]:
         """IDs of the nodes whose process is alive, including paused nodes."""
-        return [node for node, process in self._processes.items() if process.running]
+        return [node for node, process in self._nodes.processes.items() if process.running]
 
     @property
     def nodes(self) -> list[str]:
@@ -97,11 +75,11 @@ class ClusterView(ABC):
 
     def address(self, node: int) -> str:
         """Returns the node's client address as `host:port`."""
-        return "{}:{}".format(*self._address(node))
+        return "{}:{}".format(*self._nodes.address(node))
 
     def port(self, node: int) -> int:
         """Returns the node's client port."""
-        return self._address(node)[1]
+        return self._nodes.address(node)[1]
 
     def exit_code(self, node: int) -> int | None:
         """Returns the node's exit code: None while it runs, or -N if signal N killed it."""
@@ -118,16 +96,16 @@ class ClusterView(ABC):
     def node_client(self, node: int, **options: Any) -> redis.Redis:
         """Returns a plain redis-py client for one node, without retries. The caller closes it."""
         options = {"retry": Retry(NoBackoff(), 0), **self.client_options, **options}
-        return redis.Redis(*self._address(node), **options)
+        return redis.Redis(*self._nodes.address(node), **options)
 
     def status(self, node: int, *, timeout: float = WAIT_SECONDS) -> NodeStatus:
         """Returns the node's `KV.STATUS`. With `timeout=0`, the node is asked once."""
-        return replies.node_status(self._query(node, ["KV.STATUS"], timeout=timeout))
+        return replies.node_status(self._queries.ask(node, ["KV.STATUS"], timeout=timeout))
 
     def statuses(self, *, timeout: float = WAIT_SECONDS) -> dict[int, NodeStatus]:
         """Returns the `status` of every node, and omits the nodes for which it fails."""
         statuses = {}
-        for node, process in self._processes.items():
+        for node, process in self._nodes.processes.items():
             if process.running and not process.paused:
                 with contextlib.suppress(KvError):  # `attach_timeline` reports the error.
                     statuses[node] = self.status(node, timeout=timeout)
@@ -145,16 +123,16 @@ class ClusterView(ABC):
 
     def members(self) -> list[Member]:
         """Waits for a leader and returns its member list."""
-        return replies.members(self._query(self.wait_for_leader(), ["KV.MEMBER", "LIST"]))
+        return replies.members(self._queries.ask(self.wait_for_leader(), ["KV.MEMBER", "LIST"]))
 
     def info(self, node: int) -> dict[str, str]:
         """Returns the fields of the node's `INFO` as strings."""
-        lines = text(self._query(node, ["INFO"])).splitlines()
+        lines = text(self._queries.ask(node, ["INFO"])).splitlines()
         return dict(line.split(":", 1) for line in lines if ":" in line)
 
     def local_range(self, node: int, start: str = "", end: str = "") -> list[KeyValue]:
         """Reads a key range from the node's own state, which may lag behind the leader."""
-        return replies.key_values(self._query(node, ["READONLY"], ["KV.RANGE", start, end]))
+        return replies.key_values(self._queries.ask(node, ["READONLY"], ["KV.RANGE", start, end]))
 
     def wait_for(
         self, condition: Callable[[], T | None], *, what: str, timeout: float = WAIT_SECONDS
@@ -188,11 +166,11 @@ class ClusterView(ABC):
     def attach_timeline(self, error: BaseException) -> None:
         """Adds the faults, elections, failed queries and failed nodes to the notes of `error`."""
         attach_note(error, *self._report())
-        for node, message in self._query_errors.copy().items():
+        for node, message in self._queries.errors.copy().items():
             attach_note(
-                error, f"The last query to port {self._addresses[node][1]} failed: ", message
+                error, f"The last query to port {self._nodes.addresses[node][1]} failed: ", message
             )
-        for failure in self._failures():
+        for failure in self._nodes.failures():
             if failure not in str(error):
                 attach_note(error, failure, "")
 
@@ -202,17 +180,11 @@ class ClusterView(ABC):
         An exit is expected if its code is 0, if an injected fault explains that code, or after
         `wait_for_exit`. A failure is raised until the node is restarted, and at least once.
         """
-        if failures := self._failures():
-            self._past_failures.clear()
-            self._reported.update(each for each in self._processes.values() if each.failure)
-            raise NodeFailed("\n".join(failures))
+        self._nodes.raise_failures()
 
     def dismiss_failures(self) -> None:
         """Treats all exits so far as expected, so that they raise no `NodeFailed`."""
-        self._past_failures.clear()
-        for process in dict(self._processes).values():
-            if not process.running:
-                process.expected_codes.add(process.wait())
+        self._nodes.dismiss_failures()
 
     def wait_for_exit(self, node: int, *, timeout: float = WAIT_SECONDS) -> int:
         """Waits for an exit that the test expects, and returns its code. Raises `Timeout`."""
@@ -240,7 +212,7 @@ class ClusterView(ABC):
 
         def elected() -> int | None:
             leader = self.leader()
-            usable = (self._with_majority() or self.ids) if candidates is None else candidates
+            usable = (self._nodes.with_majority() or self.ids) if candidates is None else candidates
             return leader if leader in usable else None
 
         return self.wait_for(elected, what="waiting for a leader", timeout=timeout)
@@ -267,7 +239,7 @@ class ClusterView(ABC):
 
     def timeline(self) -> list[Event]:
         """Returns the injected faults and the events of all current and former nodes, by time."""
-        return sorted(self._actions + self._logged_events())
+        return sorted(self._actions.events + self._logged_events())
 
     @abstractmethod
     def _check_caller(self) -> None:
@@ -281,35 +253,16 @@ class ClusterView(ABC):
         """Returns the title and the text of the timeline that a failure shows."""
 
     def _begin_test(self) -> None:
-        """Makes the report of a failure omit everything so far, except the faults that last."""
-        lasting: list[Event] = []
-        for action in self._actions:
-            node = action.fields.get("peer")  # 0 if the action concerns all nodes.
-            lasting = [
-                fault
-                for fault in lasting
-                if action.name not in _ENDED_BY[fault.name] or node not in (0, fault.fields["peer"])
-            ]
-            if action.name in _ENDED_BY:
-                lasting.append(action)
-        faults = "; ".join(dict.fromkeys(fault.message for fault in lasting))
-        message = "the test starts" + (f" with earlier faults: {faults}" if faults else "")
-        self._test_start = Event(clock.wall(), 0, "test_started", message)
-        self._query_errors.clear()
-
-    def _test_timeline(self) -> list[Event]:
-        """Returns the part of the timeline since `_begin_test`, for `_report`."""
-        if (start := self._test_start) is None:
-            return self.timeline()
-        return [start, *(event for event in self.timeline() if event.time >= start.time)]
+        self._actions.begin_test()
+        self._queries.errors.clear()
 
     def _record(self, node: int, name: str, message: str) -> None:
-        self._actions.append(Event(clock.wall(), 0, name, message, {"peer": node}))
+        self._actions.add(clock.wall(), node, name, message)
 
     def _progress(self, among: Iterable[int] | None = None) -> dict[int, Progress]:
         """Asks these nodes, or all nodes, once. Omits those that do not reply."""
         progress = {}
-        for node in self._active() if among is None else among:
+        for node in self._nodes.active() if among is None else among:
             with contextlib.suppress(KvError, ValueError):  # It is starting, exiting or removed.
                 status = self.status(node, timeout=0)
                 durable = replies.mapping(status.fields["raft"])["durable_index"]
@@ -318,97 +271,11 @@ class ClusterView(ABC):
                 )
         return progress
 
-    def _active(self) -> list[int]:
-        processes = dict(self._processes)
-        return [node for node, each in processes.items() if each.running and not each.paused]
-
-    def _with_majority(self) -> list[int]:
-        """Returns the nodes that can exchange messages with a majority, counting themselves."""
-        active = self._active()
-
-        def reached_by(node: int) -> int:
-            return sum(not {(node, other), (other, node)} & self._cut_links for other in active)
-
-        return [node for node in active if reached_by(node) > len(self.ids) // 2]
-
-    def _address(self, node: int) -> Address:
-        if node not in self.ids:
-            raise ValueError(f"there is no node {node}: the IDs are {format_list(self.ids)}")
-        if node not in self._addresses:
-            raise ValueError("the cluster was not started: use a with statement or call start()")
-        return self._addresses[node]
-
     def _process(self, node: int) -> Process:
         self._check_caller()
-        self._address(node)
-        return self._processes[node]
-
-    def _probe(self, node: int) -> redis.Redis:
-        """Returns the client for queries. Its minimal handshake keeps the node's metrics clean."""
-        if node in self._probes:
-            return self._probes[node]
-        client = self.node_client(
-            node,
-            socket_timeout=_ATTEMPT_SECONDS,
-            socket_connect_timeout=_ATTEMPT_SECONDS,
-            protocol=3,
-            driver_info=NO_DRIVER_INFO,
-            maint_notifications_config=MaintNotificationsConfig(enabled=False),
-        )
-        return self._probes.setdefault(node, client)
-
-    def _query(
-        self,
-        node: int,
-        *commands: list[str],
-        timeout: float = WAIT_SECONDS,
-        attempt_timeout: float = _ATTEMPT_SECONDS,
-    ) -> Any:
-        """Returns the raw reply to the last command. Requires: the commands do not write."""
-
-        def attempt() -> list[Any]:
-            try:
-                return self._send(node, commands, attempt_timeout)
-            except KvError as error:
-                self._query_errors[node] = str(error)
-                raise
-
-        what = f"waiting for the reply to {commands[-1][0]}"
-        try:
-            *_, reply = wait_until(attempt, what, timeout=timeout, retry_on=_NoReplyError)
-        except Timeout as error:
-            raise Unavailable(str(error)) from error.__cause__
-        self._query_errors.pop(node, None)
-        return reply
-
-    def _send(self, node: int, commands: Iterable[list[str]], timeout: float) -> list[Any]:
-        """Sends the commands once over one connection, and returns their raw replies."""
-        pool, results = self._probe(node).connection_pool, []
-        process = self._processes.get(node)  # None while another thread adds or removes the node.
-        if process is not None and process.paused and process.running:
-            raise Unavailable(f"node {node} is paused")
-        try:
-            connection = pool.get_connection()
-            try:
-                for command in commands:
-                    connection.send_command(*command)
-                    results.append(read_response(connection, timeout))
-            finally:
-                pool.release(connection)
-        except redis.ResponseError as error:
-            raise from_reply(ErrorReply.from_exception(error)) from error
-        except redis.RedisError as error:
-            if process is None or not process.running:
-                raise Unavailable(f"node {node} is not running: {error}") from error
-            is_silent = isinstance(error, redis.ConnectionError | redis.TimeoutError)
-            if is_silent and not isinstance(error, redis.AuthenticationError):
-                raise _NoReplyError(f"node {node}: {error}") from error
-            raise Unavailable(f"node {node}: {error}") from error
-        return results
-
-    def _failures(self) -> list[str]:
-        current = [process.failure for process in dict(self._processes).values()]
-        return [*self._past_failures, *filter(None, current)]
+        self._nodes.address(node)
+        process: Process = self._nodes.processes[node]
+        return process
 
     def _summary(self) -> str:
         statuses = self.statuses(timeout=0)

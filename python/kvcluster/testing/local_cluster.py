@@ -4,34 +4,40 @@ from __future__ import annotations
 
 import atexit
 import os
-import secrets
-import shutil
 import sys
-import tempfile
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Mapping
+from dataclasses import replace
 from pathlib import Path
-from types import MappingProxyType
-from typing import Literal
+from typing import TYPE_CHECKING, Any, Literal
+from urllib.parse import quote
 
+from kvcluster.asyncio import Client as AsyncClient
 from kvcluster.client.directory import Address
+from kvcluster.client.sync import Client
 from kvcluster.errors import NodeFailed
 from kvcluster.native.binaries import find_binary
-from kvcluster.process.node import plan_node
-from kvcluster.process.ports import ReservedPort
-from kvcluster.process.timeline import timeline_text
-from kvcluster.testing.disk_faults import LIBRARY, DiskFaults
-from kvcluster.testing.guard import Guard
+from kvcluster.process.node import NodeProcess, NodeSpec, require_owner
+from kvcluster.process.timeline import Event, read_log, summary_text, timeline_text
+from kvcluster.testing import clock
+from kvcluster.testing.client_proxy import ClientProxy
+from kvcluster.testing.cluster import Cluster
+from kvcluster.testing.disk_faults import DiskFaults
 from kvcluster.testing.link_proxy import LinkProxy
 from kvcluster.testing.local_nodes import LocalNodes
 from kvcluster.testing.local_proxy import LocalProxy
-from kvcluster.testing.namespaces import NamespaceNetwork
+from kvcluster.testing.local_url import NOT_RUNNING, ClientProxies
+from kvcluster.testing.node_table import NodeTable
+from kvcluster.testing.routed_connections import route_connections
 from kvcluster.testing.waiting import WAIT_SECONDS
+
+if TYPE_CHECKING:
+    from kvcluster.certificates import Authority
 
 # The pytest plugin checks these clusters after each test, and adds their timelines to a failure.
 open_clusters: list[LocalCluster] = []
 
 
-class LocalCluster(LocalNodes):
+class LocalCluster(Cluster):
     """Runs a cluster and injects process, network and disk faults.
 
     >>> with LocalCluster(nodes=3) as cluster, cluster.client() as client:  # doctest: +SKIP
@@ -86,27 +92,35 @@ class LocalCluster(LocalNodes):
         if nodes < 1:
             raise ValueError("a cluster needs at least one node")
         super().__init__(range(1, nodes + 1))
+        self._nodes: NodeTable[NodeProcess]
         self._use_password(options or {})
-        self._program = Path(bin_dir) / "kvstore" if bin_dir is not None else find_binary("kvstore")
-        self._flags: dict[str, str | int] = {
+        flags: dict[str, str | int] = {
             "follower-mode": follower_mode,
             "election-timeout-ms": f"{election_timeout_ms[0]}-{election_timeout_ms[1]}",
             "heartbeat-ms": heartbeat_ms,
             "log-format": "json",
             **(options or {}),
         }
-        self._node_flags = node_options or {}
+        self._local = LocalNodes(
+            self._nodes,
+            self.client_options,
+            program=Path(bin_dir) / "kvstore" if bin_dir is not None else find_binary("kvstore"),
+            flags=flags,
+            node_flags=node_options or {},
+            directory=Path(directory) if directory is not None else None,
+            faults=faults,
+            network=network,
+            tls=tls,
+            seed=seed,
+        )
+        self.tls = tls
+        self.authority: Authority
+        self._disks = self._local.disks
+        self._url: ClientProxy | None = None
+        self._client_proxies = ClientProxies(self._command_faults)
         self._backup = backup
         self._keep_logs = Path(keep_logs) if keep_logs is not None else None
-        self._requested_directory = Path(directory) if directory is not None else None
-        self._faults = faults
-        self._network = network
-        self._seed = seed
-        self.tls = tls
-        self._ports: dict[int, ReservedPort] = {}
-        self._peer_ports: dict[int, ReservedPort] = {}  # Behind the link proxy.
-        self._http_ports: dict[int, ReservedPort] = {}
-        self._peer_addresses: dict[int, Address] = {}
+        self._owner_pid = os.getpid()
         self._started = False
 
     def start(
@@ -132,7 +146,7 @@ class LocalCluster(LocalNodes):
             self._prepare()
             # A primary does not wait for an election timeout.
             has_preference = any(
-                {"primary", "priority"} & spec.flags.keys() for spec in self._specs.values()
+                {"primary", "priority"} & spec.flags.keys() for spec in self._local.specs.values()
             )
             for node in self.ids:
                 self._launch(node, primary=node == 1 and not has_preference)
@@ -160,13 +174,109 @@ class LocalCluster(LocalNodes):
     def __exit__(self, kind: object, error: BaseException | None, trace: object) -> None:
         self._close(error)
 
+    @property
+    def directory(self) -> Path:
+        """The location of the data directories and logs."""
+        return self._local.directory
+
+    @property
+    def url(self) -> str:
+        """A Redis URL that survives the loss of any node. It includes the password and the CA.
+
+        A new connection goes to the leader, or to any node if there is no majority. It closes when
+        its node exits, is paused or is partitioned from the majority.
+        """
+        return self._url_of(("127.0.0.1", self._client_proxy().port))
+
+    def client(self, **options: Any) -> Client:
+        """Returns a new `kvcluster.Client` with the given options. The caller closes it."""
+        client = super().client(**options)
+        route_connections(client.connection_pool, self._client_proxies.route)
+        return client
+
+    def async_client(self, **options: Any) -> AsyncClient:
+        """Returns a new `kvcluster.asyncio.Client` with the given options. The caller closes it."""
+        client = super().async_client(**options)
+        route_connections(client.connection_pool, self._client_proxies.route)
+        return client
+
+    def pid(self, node: int) -> int:
+        """Returns the ID of the node's most recent process."""
+        return self._nodes.processes[self._spec(node).id].pid
+
+    def log(self, node: int) -> Path:
+        """Returns the node's log file. Restarts append to it."""
+        return self._spec(node).log
+
+    def data_dir(self, node: int) -> Path:
+        """Returns the node's data directory."""
+        return self._spec(node).data_dir
+
+    def arrivals(self, source: int, target: int) -> list[float]:
+        """Returns the `time.monotonic()` of the last 1000 deliveries. Requires the proxy."""
+        links = self._peer_links()
+        if not isinstance(links, LinkProxy):
+            raise ValueError("arrival times require network='proxy'")
+        return links.arrivals(source, target)
+
+    def shorten_writes(self, node: int, *, every: int = 1, file: str = "*") -> None:
+        """Turns one in `every` writes into a short write of half its length."""
+        self.disk(node).shorten(file=file, every=every, times=None)
+        self._record(node, "short_writes", f"1 in {every} writes of node {node} is short")
+
+    def disk(self, node: int) -> DiskFaults:
+        """Returns the node's disk fault injector, for finer control than the other methods give."""
+        return self._disk(node)
+
+    def restart(
+        self,
+        node: int,
+        *,
+        bin_dir: str | Path | None = None,
+        options: Mapping[str, str | int] | None = None,
+    ) -> None:
+        """Restarts the node on its data directory, killing it first if it is running.
+
+        Args:
+            bin_dir: Directory of the `kvstore` to use from now on, for example another release.
+            options: Flags to add or override.
+        """
+        spec = self._spec(node)
+        program = spec.program if bin_dir is None else Path(bin_dir) / "kvstore"
+        self._local.specs[node] = replace(
+            spec, program=program, flags={**spec.flags, **(options or {})}
+        )
+        super().restart(node)
+
+    def save_artifacts(self, destination: str | Path) -> None:
+        """Saves the logs and the timeline to `destination`, unless `close` has removed the logs."""
+        if not self.directory.exists():
+            return
+        self._local.copy_logs(Path(destination))
+        events = self.timeline() if self._local.specs else []
+        started_at = events[0].time if events else 0.0
+        (Path(destination) / "timeline.txt").write_text(timeline_text(events, started_at))
+
+    def _prepare(self) -> None:
+        self._local.prepare()
+        self._links = self._local.links
+        if (tls_files := self._local.tls_files) is not None:
+            self.authority, self._client_proxies.tls_files = tls_files[0], tls_files
+        if self._backup is not None:
+            from kvcluster.admin.migration.redis_files import NEEDS_PASSWORD
+            from kvcluster.native.backup import restore  # Requires the native module.
+
+            with Path(self._backup).open("rb") as file:
+                restore(file.read, self.data_dir(1))
+            (self.data_dir(1) / NEEDS_PASSWORD).unlink(missing_ok=True)  # As in `kvcluster up`.
+
     def _close(self, error: BaseException | None) -> None:
         atexit.unregister(self.close)
         if self not in open_clusters or os.getpid() != self._owner_pid:
             return
         open_clusters.remove(self)
         try:
-            for process in self._processes.values():
+            for process in self._nodes.processes.values():
                 process.kill()
             if error is None:
                 self._end_test()
@@ -180,175 +290,62 @@ class LocalCluster(LocalNodes):
 
     def _release(self) -> None:
         self._command_faults.clear()
-        self._close_url()  # Its proxy uses the probes.
-        self._latest_proxy = None
-        while self._native_proxies:
-            self._native_proxies.pop().close()
-        for probe in self._probes.values():
-            probe.close()
-        if self._links is not None:
-            self._links.close()
-            self._links = None
-        for disk in self._disks.values():
-            disk.close()
-        self._disks.clear()
-        for port in (*self._ports.values(), *self._peer_ports.values(), *self._http_ports.values()):
-            port.release()
-        if self._guard is not None:
-            try:
-                if self._keep_logs is not None:
-                    self._copy_logs(self._keep_logs)
-            finally:
-                self._guard.close()  # Removes the temporary directory
-                self._guard = None
+        self._client_proxies.close()  # The proxy of `url` uses the queries.
+        self._url = self._latest_proxy = self._links = None
+        self._queries.close()
+        self._local.release(self._keep_logs)
+
+    def _spec(self, node: int) -> NodeSpec:
+        self._nodes.address(node)
+        return self._local.specs[node]
+
+    def _disk(self, node: int) -> DiskFaults:
+        self._check_caller()
+        if node in self.ids and node not in self._local.disks:
+            raise ValueError(f"disk faults are disabled: {self._local.disk_faults_error}")
+        super()._disk(node)
+        return self._local.disks[node]
 
     def _plan_joining(self, node: int, replaces: int | None) -> None:
-        if isinstance(self._links, NamespaceNetwork):
-            raise ValueError("cannot add a node to a cluster with network='namespaces'")
-        members = [
-            f"{host}:{port}" for host, port in map(self._peer_addresses.__getitem__, self.running)
-        ]
-        self._reserve_ports([node])
-        flags = {"join": ",".join(members)}
-        self._plan(node, flags if replaces is None else {**flags, "replaces": replaces})
+        self._local.plan_joining(node, replaces, self.running)
+
+    def _launch(self, node: int, *, primary: bool = False) -> None:
+        self._local.launch(node, primary=primary)
 
     def _launch_proxy(self) -> LocalProxy:
-        if self._guard is None:
-            raise ValueError("the cluster is not running: call proxy() between start() and close()")
-        program = self._program.with_name("kv_proxy")  # An older release has none.
-        tls_flags = {}
-        if self._tls_files is not None:
-            own = self.authority.issue(f"proxy-{len(self._native_proxies) + 1}")
-            files = {"cert": own.file, "key": own.key, "ca": self.authority.file}
-            tls_flags = {f"tls-{name}-file": str(file) for name, file in files.items()}
-        proxy = LocalProxy(
-            program if program.is_file() else find_binary("kv_proxy"),
-            [self._specs[node] for node in self.ids],
-            self.directory / f"proxy-{len(self._native_proxies) + 1}.log",
-            self._url_of,
-            self.client_options,
-            tls_flags,
-        )
-        self._native_proxies.append(proxy)
-        self._guard.watch(proxy.pid)
-        return proxy
+        return self._local.launch_proxy(self._url_of)
 
-    def save_artifacts(self, destination: str | Path) -> None:
-        """Saves the logs and the timeline to `destination`, unless `close` has removed the logs."""
-        if not self.directory.exists():
-            return
-        self._copy_logs(Path(destination))
-        events = self.timeline() if self._specs else []
-        started_at = events[0].time if events else 0.0
-        (Path(destination) / "timeline.txt").write_text(timeline_text(events, started_at))
+    def _after_exit(self, node: int) -> None:
+        self._local.after_exit(node)
+        self._client_proxies.cut(self._nodes.addresses[node])  # A held reply is lost with its node.
+        super()._after_exit(node)
 
-    def _prepare(self) -> None:
-        self._guard = Guard()
-        if self._requested_directory is None:
-            self.directory = Path(tempfile.mkdtemp(prefix="kvcluster-"))
-            self._guard.remove(self.directory)
-        else:
-            self.directory = self._requested_directory.resolve()
-            self.directory.mkdir(parents=True, exist_ok=True)
-        if self._network == "namespaces":
-            self._links = NamespaceNetwork(self.ids, self._guard)
-            self._make_password()
-        elif self._faults:
-            self._links = LinkProxy(seed=self._seed)
-            self._guard.watch(self._links.pid)
-        given = set(self._flags).union(*self._node_flags.values())
-        if given & {"requirepass-file", "tls-ca-file"} and "peer-secret-file" not in given:
-            secret = self._write_secret("peer-secret", secrets.token_hex(32))
-            self._flags["peer-secret-file"] = secret
-        self._reserve_ports(self.ids)
-        if self.tls:
-            self._prepare_tls()
-        for node in self.ids:
-            peers = {other: self._peer_addresses[other] for other in self.ids if other != node}
-            self._plan(node, self._node_flags.get(node, {}), peers)
-        if self._backup is not None:
-            from kvcluster.admin.migration.redis_files import NEEDS_PASSWORD
-            from kvcluster.native.backup import restore  # Requires the native module.
+    def _client_proxy(self) -> ClientProxy:
+        if not self._nodes.processes:
+            raise ValueError(NOT_RUNNING)
+        if self._url is None:
+            self._check_caller()
+        self._url = self._client_proxies.for_url(self._choose_node)
+        return self._url
 
-            with Path(self._backup).open("rb") as file:
-                restore(file.read, self.data_dir(1))
-            (self.data_dir(1) / NEEDS_PASSWORD).unlink(missing_ok=True)  # As in `kvcluster up`.
+    def _url_of(self, address: Address) -> str:
+        location = "{}{}:{}".format(self._url_login(), *address)
+        if self._local.tls_files is None:
+            return f"redis://{location}"
+        return f"rediss://{location}?ssl_ca_certs={quote(self.client_options['ssl_ca_certs'])}"
 
-    def _reserve_ports(self, ids: Iterable[int]) -> None:
-        for node in ids:
-            self._ports[node] = ReservedPort()
-            self._http_ports[node] = ReservedPort()
-            self._peer_addresses[node] = (self._host(node), self._ports[node].number)
-            if isinstance(self._links, LinkProxy):
-                self._peer_ports[node] = ReservedPort()
-                port = self._links.add(node, self._peer_ports[node].number)
-                self._peer_addresses[node] = (self._host(node), port)
-
-    def _host(self, node: int) -> str:
-        return self._links.host(node) if isinstance(self._links, NamespaceNetwork) else "127.0.0.1"
-
-    def _plan(
-        self,
-        node: int,
-        flags: Mapping[str, str | int],
-        peers: Mapping[int, Address] = MappingProxyType({}),
-    ) -> None:
-        if node in self._peer_ports:
-            ports = (self._peer_ports[node].number, self._peer_addresses[node][1])
-            flags = {"peer-port": ports[0], "advertise-peer-port": ports[1], **flags}
-        namespaces = self._links if isinstance(self._links, NamespaceNetwork) else None
-        self._specs[node] = plan_node(
-            node,
-            program=self._program,
-            directory=self.directory,
-            port=self._ports[node].number,
-            peers=peers,
-            host=self._host(node),
-            prefix=namespaces.prefix(node) if namespaces is not None else (),
-            flags={"http-port": self._http_ports[node].number, **self._flags, **flags},
-        )
-        self._addresses[node] = self._specs[node].address
-        self._prepare_disk(node)
-
-    def _prepare_tls(self) -> None:
-        from kvcluster.certificates import Authority  # cryptography is slow to import.
-
-        self.authority = Authority(self.directory / "tls")
-        hosts = {"localhost", "127.0.0.1", *map(self._host, self.ids)}
-        certificate = self.authority.issue("node", hosts=sorted(hosts))
-        self._flags["tls-cert-file"] = str(certificate.file)
-        self._flags["tls-key-file"] = str(certificate.key)
-        self.client_options |= self.authority.client_options()
-        self._tls_files = (self.authority, certificate)
-
-    def _make_password(self) -> None:
-        """Sets the password that nodes require on non-loopback addresses."""
-        if self.password is None:
-            password = self.client_options["password"] = secrets.token_hex(16)
-            self._flags["requirepass-file"] = self._write_secret("password", password)
-
-    def _write_secret(self, name: str, secret: str) -> str:
-        file = self.directory / name
-        file.touch(mode=0o600)
-        file.write_text(secret + "\n")
-        return str(file)
-
-    def _prepare_disk(self, node: int) -> None:
-        if not self._faults:
-            return
-        library = self._program.with_name(LIBRARY)
-        data = self._specs[node].data_dir
-        data.mkdir(parents=True, exist_ok=True, mode=0o700)
-        try:
-            self._disks[node] = DiskFaults(
-                data,
-                self.directory / f"node-{node}.disk",
-                library=library if library.is_file() else None,
+    def _check_caller(self) -> None:
+        require_owner(self._owner_pid)
+        if clock.is_virtual():
+            raise RuntimeError(
+                "a LocalCluster needs real time, but a simulated cluster is open. "
+                "Use kv_cluster and kv_sim in separate tests"
             )
-        except NodeFailed as error:
-            self._disk_faults_error = str(error)
 
-    def _copy_logs(self, destination: Path) -> None:
-        destination.mkdir(parents=True, exist_ok=True)
-        for log in (*self.directory.glob("node-*.log"), *self.directory.glob("proxy-*.log")):
-            shutil.copy(log, destination / log.name)
+    def _logged_events(self) -> list[Event]:
+        return [event for spec in self._local.specs.values() for event in read_log(spec.log)]
+
+    def _report(self) -> tuple[str, str]:
+        title = f"The timeline of the cluster in {self.directory}:\n"
+        timeline = summary_text(self._actions.of_test(self.timeline())).rstrip()
+        return title, "\n".join([timeline, *(proxy.report() for proxy in self._local.proxies)])

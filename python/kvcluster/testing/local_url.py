@@ -5,101 +5,68 @@ from __future__ import annotations
 import os
 import ssl
 import threading
-from collections.abc import Callable, Iterable
-from typing import TYPE_CHECKING, Any
-from urllib.parse import quote
+from collections.abc import Callable
+from typing import TYPE_CHECKING
 
-from kvcluster.asyncio import Client as AsyncClient
 from kvcluster.client.directory import Address
-from kvcluster.client.sync import Client
 from kvcluster.testing.client_proxy import ClientProxy
-from kvcluster.testing.cluster_members import ClusterMembers
-from kvcluster.testing.routed_connections import route_connections
+from kvcluster.testing.command_faults import CommandFaults
 
 if TYPE_CHECKING:
     from kvcluster.certificates import Authority, Certificate
 
+NOT_RUNNING = "the cluster is not running: use url between start() and close()"
 
-class LocalUrl(ClusterMembers):
-    """The `url` of `LocalCluster`, and the proxies that apply aimed faults to its own clients.
+
+class ClientProxies:
+    """The proxy behind `url`, and those that apply aimed faults to the cluster's own clients.
 
     Those clients connect directly, except from the time that a fault is aimed until `heal`.
+    All methods are thread-safe.
     """
 
-    def __init__(self, ids: Iterable[int]) -> None:
-        super().__init__(ids)
-        self._tls_files: tuple[Authority, Certificate] | None = None
-        self._proxy: ClientProxy | None = None  # It starts on first use.
-        self._node_proxies: dict[Address, ClientProxy] = {}
-        self._proxy_lock = threading.Lock()
-        self._proxy_pid = os.getpid()
+    def __init__(self, faults: CommandFaults) -> None:
+        self.tls_files: tuple[Authority, Certificate] | None = None
+        self._faults = faults
+        self._proxies: dict[Address | None, ClientProxy] = {}  # By node. `url` has none.
+        self._lock = threading.Lock()
+        self._pid = os.getpid()
         self._is_closed = False
 
-    @property
-    def url(self) -> str:
-        """A Redis URL that survives the loss of any node. It includes the password and the CA.
-
-        A new connection goes to the leader, or to any node if there is no majority. It closes when
-        its node exits, is paused or is partitioned from the majority.
-        """
-        return self._url_of(("127.0.0.1", self._client_proxy().port))
-
-    def _url_of(self, address: Address) -> str:
-        location = "{}{}:{}".format(self._url_login(), *address)
-        if self._tls_files is None:
-            return f"redis://{location}"
-        return f"rediss://{location}?ssl_ca_certs={quote(self.client_options['ssl_ca_certs'])}"
-
-    def client(self, **options: Any) -> Client:
-        """Returns a new `kvcluster.Client` with the given options. The caller closes it."""
-        client = super().client(**options)
-        route_connections(client.connection_pool, self._route)
-        return client
-
-    def async_client(self, **options: Any) -> AsyncClient:
-        """Returns a new `kvcluster.asyncio.Client` with the given options. The caller closes it."""
-        client = super().async_client(**options)
-        route_connections(client.connection_pool, self._route)
-        return client
-
-    def _route(self, node: Address) -> Address:
-        # A forked child has no proxy threads.
-        if not self._command_faults.is_in_use or os.getpid() != self._proxy_pid:
-            return node
-        with self._proxy_lock:
+    def for_url(self, choose_node: Callable[[], Address | None]) -> ClientProxy:
+        """Starts the proxy on first use."""
+        with self._lock:
             if self._is_closed:
-                return node
-            if node not in self._node_proxies:
-                self._node_proxies[node] = self._start_proxy(lambda: node)
-            return "127.0.0.1", self._node_proxies[node].port
+                raise ValueError(NOT_RUNNING)
+            return self._get(None, choose_node)
 
-    def _after_exit(self, node: int) -> None:
-        if (proxy := self._node_proxies.get(self._addresses[node])) is not None:
-            proxy.cut_all()  # A reply that is held is lost with its node.
-        super()._after_exit(node)
+    def route(self, node: Address) -> Address:
+        """Returns the address at which a client of the cluster should reach this node."""
+        # A forked child has no proxy threads.
+        if not self._faults.is_in_use or os.getpid() != self._pid:
+            return node
+        with self._lock:
+            return node if self._is_closed else ("127.0.0.1", self._get(node, lambda: node).port)
 
-    def _client_proxy(self) -> ClientProxy:
-        with self._proxy_lock:
-            if self._is_closed or not self._processes:
-                raise ValueError("the cluster is not running: use url between start() and close()")
-            if self._proxy is None:
-                self._check_caller()
-                self._proxy = self._start_proxy(self._choose_node)
-            return self._proxy
+    def cut(self, node: Address) -> None:
+        if (proxy := self._proxies.get(node)) is not None:
+            proxy.cut_all()
 
-    def _start_proxy(self, choose_node: Callable[[], Address | None]) -> ClientProxy:
-        if self._tls_files is None:
-            return ClientProxy(choose_node, self._command_faults)
-        authority, certificate = self._tls_files
+    def close(self) -> None:
+        with self._lock:
+            self._is_closed = True
+            while self._proxies:
+                self._proxies.popitem()[1].close()
+
+    def _get(self, key: Address | None, choose_node: Callable[[], Address | None]) -> ClientProxy:
+        if key not in self._proxies:
+            self._proxies[key] = self._start(choose_node)
+        return self._proxies[key]
+
+    def _start(self, choose_node: Callable[[], Address | None]) -> ClientProxy:
+        if self.tls_files is None:
+            return ClientProxy(choose_node, self._faults)
+        authority, certificate = self.tls_files
         accept_tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         accept_tls.load_cert_chain(certificate.file, certificate.key)
-        return ClientProxy(choose_node, self._command_faults, accept_tls, authority.context())
-
-    def _close_url(self) -> None:
-        with self._proxy_lock:
-            self._is_closed = True
-            if self._proxy is not None:
-                self._proxy.close()
-                self._proxy = None
-            while self._node_proxies:
-                self._node_proxies.popitem()[1].close()
+        return ClientProxy(choose_node, self._faults, accept_tls, authority.context())

@@ -105,7 +105,7 @@ class ContainedCluster(LocalCluster):
                     self._loops[pid] = thread
         return self._loops.get(pid)
 
-    def _launch(self, node: int) -> None:
+    def _launch(self, node: int, *, primary: bool = False) -> None:
         prefix = self._containers.prefix(f"node-{node}")
-        self._specs[node] = replace(self._specs[node], prefix=prefix)
-        super()._launch(node)
+        self._local.specs[node] = replace(self._local.specs[node], prefix=prefix)
+        super()._launch(node, primary=primary)

@@ -11,8 +11,9 @@ import pytest
 from kvcluster import Client, LocalCluster
 from kvcluster.process.ports import ReservedPort
 from kvcluster.testing import CommandTarget, Task
-from kvcluster.testing.cluster_faults import ClusterFaults
+from kvcluster.testing.cluster import Cluster
 from kvcluster.testing.cluster_hashes import ClusterHashes
+from kvcluster.testing.cluster_members import ClusterMembers
 from kvcluster.testing.waiting import wait_until
 from tests.harness.commands import KVCLUSTER, UNSHARE
 from tests.harness.guide import Guide
@@ -101,9 +102,10 @@ def test_fault_testing_examples_pass_except_for_the_bug(sandbox: Sandbox) -> Non
 
 def test_every_fault_is_documented(repository: Path) -> None:
     page = (repository / "docs/reference/faults.md").read_text()
-    classes = ClusterFaults, CommandTarget, Task
+    classes = Cluster, CommandTarget, Task
     names = {name for each in classes for name, _ in inspect.getmembers(each, inspect.isfunction)}
-    own = {name for name in names - set(dir(ClusterHashes)) if not name.startswith("_")}
+    others = {*dir(ClusterHashes), *vars(ClusterMembers)}
+    own = {name for name in names - others if not name.startswith("_")}
     no_faults = {"check_faults", "disk_counters", "fail_each_command", "result"}
     assert {name for name in own if f"`{name}(" not in page} == no_faults
 

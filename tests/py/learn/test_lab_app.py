@@ -225,8 +225,8 @@ def test_node_that_was_killed_from_outside_can_be_removed(lab: Lab) -> None:
 def test_node_that_never_joined_is_shown_and_can_be_removed(
     lab: Lab, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    plan = lab.cluster._plan
-    monkeypatch.setattr(lab.cluster, "_plan", lambda node, _: plan(node, {"join": "later"}))
+    plan = lab.cluster._local._plan
+    monkeypatch.setattr(lab.cluster._local, "_plan", lambda node, _: plan(node, {"join": "later"}))
     lab.wait(lambda state: state["leader"], "a leader")
     lab.perform("add")
     assert [node["membership"] for node in lab.state()["nodes"]] == ["voter"] * 3 + ["joining"]

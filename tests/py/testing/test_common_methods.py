@@ -10,7 +10,7 @@ from kvcluster.testing import FaultNotFired
 from kvcluster.testing.disk_faults import Operation, When
 from tests.py.support.clusters import CALL_SECONDS
 
-NEED_PROCESSES = {"arrivals", "data_dir", "disk", "log", "pid", "shorten_writes"}
+NEED_PROCESSES = {"arrivals", "data_dir", "directory", "disk", "log", "pid", "shorten_writes"}
 
 
 def test_simulated_cluster_has_every_method_that_needs_no_process():

@@ -27,7 +27,7 @@ print(cluster.directory, cluster._links.pid, *map(cluster.pid, cluster.ids), flu
 """
 
 CRASH_DURING_STOP = """
-cluster._processes[1].terminate = lambda timeout: os.kill(os.getpid(), signal.SIGKILL)
+cluster._nodes.processes[1].terminate = lambda timeout: os.kill(os.getpid(), signal.SIGKILL)
 cluster.stop(1)
 """
 
@@ -71,7 +71,7 @@ def wait_for_exit(pids: list[int]) -> None:
         "os.kill(os.getpid(), signal.SIGKILL)",
         CRASH_DURING_STOP,
         CLOSE_WITH_LIVE_CHILD,
-        "cluster._guard._process.kill(); cluster.close()",
+        "cluster._local._guard._process.kill(); cluster.close()",
     ],
 )
 @pytest.mark.usefixtures("data_in_memory")

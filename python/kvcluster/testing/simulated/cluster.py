@@ -19,10 +19,11 @@ import redis
 from kvcluster._core.sim import ScriptedCluster
 from kvcluster.process.node import flag_arguments
 from kvcluster.process.timeline import Event
-from kvcluster.testing.cluster_members import ClusterMembers
+from kvcluster.testing.cluster import Cluster
 from kvcluster.testing.cluster_view import Progress
 from kvcluster.testing.command_faults import FaultNotFired
 from kvcluster.testing.disk_faults import Operation, When
+from kvcluster.testing.node_table import NodeTable
 from kvcluster.testing.simulated.connections import DOMAIN, PORT, Connections, Sent, node_address
 from kvcluster.testing.simulated.interception import WALL_ORIGIN_US, intercepting
 from kvcluster.testing.simulated.parts import (
@@ -53,7 +54,7 @@ _NO_FAULTS = {
 }
 
 
-class SimulatedCluster(ClusterMembers):
+class SimulatedCluster(Cluster):
     """Runs the C++ nodes and the Python code of an application in virtual time. A seed repeats it.
 
     >>> with SimulatedCluster(seed=7) as cluster:
@@ -113,8 +114,8 @@ class SimulatedCluster(ClusterMembers):
         self._connections = Connections(
             self._core, self._scheduler, self._command_faults, self._choose_node
         )
-        self._proxy, self._links = self._connections, SimulatedLinks(self._core)
-        self._processes: dict[int, SimulatedProcess] = {}
+        self._url, self._links = self._connections, SimulatedLinks(self._core)
+        self._nodes: NodeTable[SimulatedProcess]
         self._disks: dict[int, SimulatedDisk] = {}
         self._random_faults = RandomFaults(self, self._scheduler, seed, only_faults)
         self._connections.on_command = self._random_faults.on_command
@@ -126,7 +127,7 @@ class SimulatedCluster(ClusterMembers):
 
     def start(self) -> SimulatedCluster:
         """Starts the simulation, and waits until all nodes follow a leader."""
-        if SimulatedCluster.current is not None or self._addresses:
+        if SimulatedCluster.current is not None or self._nodes.addresses:
             raise ValueError("a simulated cluster starts once, and while no other one is open")
         with contextlib.ExitStack() as stack:
             SimulatedCluster.current = self
@@ -232,7 +233,7 @@ class SimulatedCluster(ClusterMembers):
         self._process(node)
         self._record(node, "killed", f"node {node} lost power")
         self._connections.power_off(node)
-        self._processes[node].send_kill(power=True)
+        self._nodes.processes[node].send_kill(power=True)
         self._after_exit(node)
 
     def tear_write(self, node: int) -> None:
@@ -246,7 +247,7 @@ class SimulatedCluster(ClusterMembers):
         position = random.Random(f"corruption {self.seed} {self.now}").getrandbits(62)
         what = f"waiting for the log of node {node} to be idle"
         self.wait_for(lambda: self._core.corrupt_log(node, position), what=what)
-        self._processes[node].on_killed()
+        self._nodes.processes[node].on_killed()
         self._record(node, "killed", f"node {node} killed, and a bit of its log flipped")
         self._after_exit(node)
 
@@ -275,7 +276,9 @@ class SimulatedCluster(ClusterMembers):
     def timeline_text(self, *, full: bool = True) -> str:
         """Formats the faults, the nodes' events and the application's commands, by time."""
         rows: list[Sent | Event] = list(self._connections.sent)
-        for position, action in reversed([*zip(self._commands_before, self._actions, strict=True)]):
+        for position, action in reversed(
+            [*zip(self._commands_before, self._actions.events, strict=True)]
+        ):
             rows.insert(position, action)
         hit = {fault.sent.command for fault in self._random_faults.injected.values()}
         hit.update(self._command_faults.hit_commands)
@@ -299,12 +302,12 @@ class SimulatedCluster(ClusterMembers):
             raise ValueError("the simulated cluster is not open: use a with statement")
 
     def _check_caller(self) -> None:
-        if self._addresses:
+        if self._nodes.addresses:
             self._scheduler.check_turn()
 
     def _record(self, node: int, name: str, message: str) -> None:
         time = (WALL_ORIGIN_US + self._core.now()) / 1e6  # An exiting thread has the real clock.
-        self._actions.append(Event(time, 0, name, message, {"peer": node}))
+        self._actions.add(time, node, name, message)
         self._commands_before.append(len(self._connections.sent))
 
     def _after_exit(self, node: int) -> None:
@@ -314,7 +317,7 @@ class SimulatedCluster(ClusterMembers):
         super()._after_exit(node)
 
     def _fault_count(self) -> int:
-        return sum(action.name not in _NO_FAULTS for action in self._actions)
+        return sum(action.name not in _NO_FAULTS for action in self._actions.events)
 
     def _end_test(self) -> None:
         self._scheduler.check_children()
@@ -361,20 +364,17 @@ class SimulatedCluster(ClusterMembers):
         return flag_arguments(flags | own | {"data-dir": "/dev/null"})
 
     def _add_machine(self, node: int) -> None:
-        self._addresses[node] = node_address(node)
+        self._nodes.addresses[node] = node_address(node)
         self._disks[node] = SimulatedDisk(self._core, node)
 
     def _launch(self, node: int) -> None:
         self._connections.power_on(node)
         disk = self._disks[node]
-        self._processes[node] = SimulatedProcess(self._core, self._scheduler, node, disk)
+        self._nodes.processes[node] = SimulatedProcess(self._core, self._scheduler, node, disk)
 
     def _plan_joining(self, node: int, replaces: int | None) -> None:
         self._core.join(self._arguments(node), replaces or 0)
         self._add_machine(node)
-
-    def _forget(self, node: int) -> None:
-        del self._processes[node]
 
     def _launch_proxy(self) -> SimulatedProxy:
         self._check_open()
@@ -389,7 +389,7 @@ class SimulatedCluster(ClusterMembers):
 
     def _progress(self, among: Iterable[int] | None = None) -> dict[int, Progress]:
         self._check_open()
-        nodes = self._active() if among is None else among
+        nodes = self._nodes.active() if among is None else among
         return {node: Progress(*each) for node in nodes if (each := self._core.progress(node))}
 
     def _logged_events(self) -> list[Event]:
@@ -399,10 +399,9 @@ class SimulatedCluster(ClusterMembers):
         ]
 
     def _report(self) -> tuple[str, str]:
-        real = (
-            ", which waited for real I/O and may not replay" * self._scheduler.has_awaited_real_io
-        )
-        return f"The timeline of seed {self.seed}{real}:\n", self.timeline_text(full=False)
+        is_real = self._scheduler.has_awaited_real_io
+        note = ", which waited for real I/O and may not replay" if is_real else ""
+        return f"The timeline of seed {self.seed}{note}:\n", self.timeline_text(full=False)
 
 
 # A forked child has none of the threads, so it must not close the cluster.

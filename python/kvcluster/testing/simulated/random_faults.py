@@ -14,7 +14,7 @@ from collections import Counter
 from collections.abc import Callable, Collection
 from dataclasses import dataclass
 
-from kvcluster.testing.cluster_faults import ClusterFaults
+from kvcluster.testing.cluster import Cluster
 from kvcluster.testing.command_faults import Command, CommandFault, CommandTarget, Stage
 from kvcluster.testing.simulated.connections import Sent
 from kvcluster.testing.simulated.coverage import Coverage, Plan
@@ -77,7 +77,7 @@ class RandomFaults:
     """
 
     def __init__(
-        self, cluster: ClusterFaults, scheduler: Scheduler, seed: int, only: Collection[str] | None
+        self, cluster: Cluster, scheduler: Scheduler, seed: int, only: Collection[str] | None
     ) -> None:
         self.was_started = False
         self.coverage: Coverage | None = None
@@ -249,19 +249,20 @@ class RandomFaults:
 
     def _fail_node(self, kind: str, draw: random.Random, seconds: float, used: int) -> str | None:
         cluster = self._cluster
-        if not (active := cluster._active()):
+        if not (active := cluster._nodes.active()):
             return None
         is_aimed = draw.random() < 2 / 3
         node = (is_aimed and (used if used in active else cluster.leader())) or draw.choice(active)
         getattr(cluster, kind)(node)
-        process, cut_links = cluster._processes[node], cluster._cut_links
+        nodes = cluster._nodes
+        process, cut_links = cluster._process(node), nodes.cut_links
 
         def end() -> None:
             self._is_node_down = False
             if kind == "isolate":
-                if cluster._cut_links is cut_links:
+                if nodes.cut_links is cut_links:
                     cluster.heal_links()
-            elif cluster._processes.get(node) is process:  # Otherwise the test has restarted it.
+            elif nodes.processes.get(node) is process:  # Otherwise the test has restarted it.
                 if not process.running:
                     cluster.restart(node)
                 elif process.paused:
