@@ -2,8 +2,11 @@
 // drops the packets, so these tests run on the real clock.
 #include <gmock/gmock.h>
 #include <netinet/in.h>
+#include <poll.h>
 #include <sys/socket.h>
 #include <unistd.h>
+
+#include <cerrno>
 
 #include "net/peer_node.hpp"
 
@@ -33,9 +36,11 @@ class LinkSwitch : public testing::Test {
   // Drops all packets of the first connection, and sends a message on it. Unlike a socket filter,
   // an unreachable minimum TTL needs no privilege.
   void lose_packets() {
-    const int ttl = 255;
-    ASSERT_EQ(::setsockopt(first_connection, IPPROTO_IP, IP_MINTTL, &ttl, sizeof(ttl)), 0);
+    require_ttl(255);
     ASSERT_TRUE(node1.link->send(heartbeat(1, 2, 1)));
+  }
+  void require_ttl(int ttl) const {
+    ASSERT_EQ(::setsockopt(first_connection, IPPROTO_IP, IP_MINTTL, &ttl, sizeof(ttl)), 0);
   }
 
   Loop loop;
@@ -51,6 +56,19 @@ TEST_F(LinkSwitch, DeliversOnlyTheMessagesFromTheSwitchOn) {
   EXPECT_TRUE(node2.received == std::vector<PeerMessage>{heartbeat(1, 2, 2)});
   EXPECT_THAT(node1.loss_reasons, IsEmpty());
   EXPECT_EQ(node1.hello_replies.size(), 1U);
+}
+
+// After an orderly close, the kernel would go on to retransmit the old messages.
+TEST_F(LinkSwitch, ResetsTheReplacedConnection) {
+  node2.close_inbound_links();  // first_connection keeps the connection open
+  node1.on_replaced = [&] { require_ttl(0); };
+  lose_packets();
+  pollfd end{.fd = first_connection, .events = POLLRDHUP, .revents = 0};
+  ASSERT_TRUE(loop.run_until([&] { return ::poll(&end, 1, 0) == 1; }, kPatience));
+  int error = 0;
+  socklen_t size = sizeof(error);
+  ASSERT_EQ(::getsockopt(first_connection, SOL_SOCKET, SO_ERROR, &error, &size), 0);
+  EXPECT_EQ(error, ECONNRESET);
 }
 
 TEST_F(LinkSwitch, SendsNoQueuedMessageToARestartedPeer) {

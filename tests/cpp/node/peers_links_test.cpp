@@ -51,6 +51,24 @@ TEST_F(PeersTest, SwitchOfEitherLinkIsNotALostLeader) {
   EXPECT_THAT(peers->take_lost(), ElementsAre(NodeId(2)));
 }
 
+TEST_F(PeersTest, WriteThatASwitchHasLostIsSentAgain) {
+  cluster.make_leader(2);
+  join();
+  connect(hello(2, make_id(1)));
+  const std::uint64_t write = cluster.submit(1, {"INCR", "n"});
+  int forwards = 0;
+  cluster.should_drop = [&](const replica::PeerMessage& message) {
+    return as_forward(message) != nullptr && ++forwards == 1;
+  };
+  cluster.iterate(1);
+  ASSERT_EQ(forwards, 1);
+  ASSERT_TRUE(peers->inbound_up(now(), hello(2, make_id(1))));
+  cluster.iterate(1);
+  cluster.run_ms(10);
+  ASSERT_TRUE(cluster.completions.contains(write));
+  EXPECT_EQ(cluster.completions.at(write).reply, kv::Reply::integer(1));
+}
+
 // The leader releases the snapshot of a lost peer.
 TEST_F(PeersTest, SwitchDuringARepairDiscardsAcknowledgementsButDoesNotLoseThePeer) {
   cluster.make_leader(1);

@@ -40,6 +40,17 @@ TEST_F(BlockedClients, UnblockEndsTheWaitOnce) {
   EXPECT_FALSE(client.is_open);
 }
 
+TEST_F(BlockedClients, TimeoutDoesNotReplaceTheErrorOfAnUnblockInFlight) {
+  TestClient& client = connect();
+  TestClient& admin = connect();
+  holds_requests = true;
+  EXPECT_EQ(call(client, "BLPOP k 1"), "");
+  EXPECT_EQ(call(admin, "CLIENT UNBLOCK 1 ERROR"), "1");
+  advance(seconds(1));
+  release();
+  EXPECT_THAT(replies(client), StartsWith("-UNBLOCKED"));
+}
+
 TEST_F(BlockedClients, GroupReadWakesWhenAnEntryCanBeClaimed) {
   call("XADD s 1-1 f v; XGROUP CREATE s g 0; XREADGROUP GROUP g first STREAMS s >");
   TestClient& client = connect_with("XREADGROUP GROUP g second BLOCK 9000 CLAIM 500 STREAMS s >");
