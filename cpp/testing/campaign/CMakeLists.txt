@@ -19,4 +19,6 @@ if(KVCLUSTER_BUILD_TESTS AND NOT KVCLUSTER_SANITIZE)
   kv_binary(kv_sim_mutants FOR_TESTS
     SOURCES kv_sim_mutants_main.cpp
     DEPENDS sim CLI11::CLI11 fmt::fmt Threads::Threads kvcluster::dep_tcmalloc)
+  target_compile_definitions(kv_sim_mutants PRIVATE
+                             KV_MUTANT_SEEDS_FILE="${PROJECT_SOURCE_DIR}/tests/data/mutant-seeds.txt")
 endif()

@@ -1,5 +1,5 @@
-// kv_sim_mutants: mutation tests for the simulator. Enables one known bug at a time and counts the
-// seeds needed to detect it. Run by `kv_sim --mutants`.
+// kv_sim_mutants: mutation tests for the simulator. Enables one known bug at a time and looks for a
+// seed that detects it. Run by `kv_sim --mutants`.
 #include <fmt/core.h>
 #include <unistd.h>
 
@@ -10,6 +10,9 @@
 #include <chrono>
 #include <cstdint>
 #include <cstdio>
+#include <fstream>
+#include <functional>
+#include <map>
 #include <mutex>
 #include <optional>
 #include <string>
@@ -53,6 +56,26 @@ struct Detection {
   std::uint64_t seed = 0;
   Violation violation;
 };
+
+// The seed that detected each mutant when it was last saved. Its file has one "NAME SEED" per line.
+using SavedSeeds = std::map<std::string, std::uint64_t, std::less<>>;
+
+SavedSeeds read_seeds(const std::string& path) {
+  SavedSeeds seeds;
+  std::ifstream file(path);
+  std::string name;
+  for (std::uint64_t seed = 0; file >> name >> seed;) seeds[name] = seed;
+  return seeds;
+}
+
+bool write_seeds(const std::string& path, const SavedSeeds& seeds) {
+  std::ofstream file(path);
+  for (const MutantInfo& bug : kMutants) {
+    const auto saved = seeds.find(bug.name);
+    if (saved != seeds.end()) file << bug.name << ' ' << saved->second << '\n';
+  }
+  return file.flush().good();
+}
 
 // Prints a temporary progress line if stderr is a terminal.
 void show_progress(std::string_view name, std::uint64_t seeds, std::uint64_t total) {
@@ -102,6 +125,16 @@ std::optional<Detection> detect(const MutantInfo& bug, const SearchOptions& sear
   return found;
 }
 
+// A change to the code can alter what the saved seed does. The search then runs as without it.
+std::optional<Detection> detect(const MutantInfo& bug, const SearchOptions& search,
+                                const SavedSeeds& seeds) {
+  if (const auto saved = seeds.find(bug.name); saved != seeds.end()) {
+    auto found = detect(bug, {.first_seed = saved->second, .seeds = 1, .seconds = search.seconds});
+    if (found) return found;
+  }
+  return detect(bug, search);
+}
+
 std::string timeline_of(const MutantInfo& bug, const SearchOptions& search, std::uint64_t seed) {
   active_mutant = bug.mutant;
   SimulationOptions options;
@@ -124,7 +157,7 @@ bool kvcluster::mutated(Mutant mutant) noexcept { return active_mutant == mutant
 int main(int argc, char** argv) {
   CLI::App app{
       "Injects known replication bugs (mutants) into the simulated cluster, one at a time, and\n"
-      "counts the seeds needed to detect each. Exits with status 1 if a mutant goes undetected."};
+      "finds a seed that detects each. Exits with status 1 if a mutant goes undetected."};
   app.formatter(std::make_shared<kvcluster::HelpFormatter>());
   SearchOptions options;
   options.jobs = std::max(1U, std::thread::hardware_concurrency());
@@ -145,6 +178,12 @@ int main(int argc, char** argv) {
       ->type_name("N")
       ->check(CLI::Range(1, 256).description(""))
       ->capture_default_str();
+  std::string seeds_path = KV_MUTANT_SEEDS_FILE;
+  app.add_option("--seeds-file", seeds_path, "File with a seed to try first for each mutant")
+      ->type_name("FILE")
+      ->capture_default_str();
+  bool save = false;
+  app.add_flag("--save", save, "Write the seeds that were found to that file");
   bool verbose = false;
   app.add_flag("--verbose", verbose, "Print the timeline of each run that detects a mutant");
   CLI11_PARSE(app, argc, argv);
@@ -161,13 +200,15 @@ int main(int argc, char** argv) {
     for (const MutantInfo& bug : selected) fmt::print("{:<26} {}\n", bug.name, bug.text);
     return 0;
   }
-  fmt::print("{:<26} {:>6}  {:<22} {}\n", "mutant", "seeds", "found by", "violation");
+  fmt::print("{:<26} {:>6}  {:<22} {}\n", "mutant", "seed", "found by", "violation");
   std::fflush(stdout);
+  SavedSeeds seeds = read_seeds(seeds_path);
   std::size_t missed = 0;
   for (const MutantInfo& bug : selected) {
-    const auto found = detect(bug, options);
+    const auto found = detect(bug, options, seeds);
     if (found) {
-      fmt::print("{:<26} {:>6}  {:<22} {}\n", bug.name, found->seed - options.first_seed + 1,
+      seeds[std::string(bug.name)] = found->seed;
+      fmt::print("{:<26} {:>6}  {:<22} {}\n", bug.name, found->seed,
                  to_string(found->violation.check), first_line(found->violation.text, 100));
       if (verbose) fmt::print("{}", timeline_of(bug, options, found->seed));
     } else {
@@ -175,6 +216,10 @@ int main(int argc, char** argv) {
       fmt::print("{:<26} {:>6}  {:<22} {}\n", bug.name, "-", "NOT FOUND", bug.text);
     }
     std::fflush(stdout);
+  }
+  if (save && !write_seeds(seeds_path, seeds)) {
+    fmt::print(stderr, "cannot write {}\n", seeds_path);
+    return 2;
   }
   fmt::print("{}: {} mutants, {} found, {} missed, at most {} seeds each\n",
              missed ? "FAIL" : "PASS", selected.size(), selected.size() - missed, missed,
