@@ -20,6 +20,7 @@ TIDY = "clang-tidy-19"
 FLAGS = ("--checks=-bugprone-suspicious-include", "--extra-arg=-Wno-unknown-warning-option")
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 QUICK_BASE = "a6326ce5"  # version 0.7.0
+LAST_RELEASE = "a67b14f0"  # version 0.8.0, all of whose files have passed
 
 
 def sources_of(entry: dict[str, str]) -> list[pathlib.Path]:
@@ -29,20 +30,21 @@ def sources_of(entry: dict[str, str]) -> list[pathlib.Path]:
     return [pathlib.Path(name) for name in names]
 
 
+def cpp_files(*query: str) -> set[str]:
+    result = subprocess.run(
+        ["git", *query, "--", "*.[ch]pp"], cwd=ROOT, stdout=subprocess.PIPE, text=True
+    )
+    if result.returncode != 0:
+        sys.exit("--quick needs the commits of the releases. Use a full clone, or omit --quick")
+    return set(result.stdout.splitlines())
+
+
 def added_files() -> list[pathlib.Path]:
-    """Returns the C++ files that were added, and not just moved, after QUICK_BASE."""
-    names: list[str] = []
-    for query in (
-        ["diff", "--name-only", "--find-renames", "--diff-filter=A", QUICK_BASE],
-        ["ls-files", "--others", "--exclude-standard"],
-    ):
-        result = subprocess.run(
-            ["git", *query, "--", "*.[ch]pp"], cwd=ROOT, stdout=subprocess.PIPE, text=True
-        )
-        if result.returncode != 0:
-            sys.exit(f"--quick needs the commit {QUICK_BASE}. Use a full clone, or omit --quick")
-        names += result.stdout.splitlines()
-    return sorted(ROOT / name for name in names)
+    """Returns the files that were added after QUICK_BASE, unless they are as in LAST_RELEASE."""
+    added = cpp_files("diff", "--name-only", "--find-renames", "--diff-filter=A", QUICK_BASE)
+    changed = cpp_files("diff", "--name-only", LAST_RELEASE)
+    untracked = cpp_files("ls-files", "--others", "--exclude-standard")
+    return sorted(ROOT / name for name in added & changed | untracked)
 
 
 def write_quick_database(entries: list[dict[str, str]], build: pathlib.Path) -> None:
@@ -101,7 +103,7 @@ def main() -> int:
     parser.add_argument("--build", type=pathlib.Path, required=True)
     parser.add_argument("--jobs", type=int, default=1)
     parser.add_argument("--all", action="store_true", help="ignore cached results")
-    parser.add_argument("--quick", action="store_true", help=f"skip the files of {QUICK_BASE}")
+    parser.add_argument("--quick", action="store_true", help="skip old and released files")
     options = parser.parse_args()
 
     if options.quick:

@@ -8,7 +8,8 @@ Run clang-format, clang-tidy, ruff, mypy, codespell and shellcheck. Check the la
 conventions, and validate deploy/.
 
 Options:
-  --quick  Run clang-tidy only on the files added after version 0.7.0, as CI does.
+  --quick  Run clang-tidy only on the files that were added after version 0.7.0 and differ from
+           the last release, as CI does.
   --all    Also run clang-tidy on files that are unchanged since they passed.
 HELP
 }
