@@ -47,16 +47,17 @@ include(SourceCommit)
 
 enable_testing()
 
+# The module takes longest to compile, and Ninja starts with the targets that are defined first.
+if(KVCLUSTER_BUILD_PYTHON)
+  include(PythonModule)
+  add_subdirectory(bindings)
+endif()
+
 # A layer may depend only on layers listed before it. See docs/internals/architecture.md.
 foreach(layer IN ITEMS base raft kv script replica wire migrate net settings storage node frontend server kvstore client
                       proxy kvproxy testing/disk testing/check testing/sim testing/campaign testing/faults)
   add_subdirectory(cpp/${layer})
 endforeach()
-
-if(KVCLUSTER_BUILD_PYTHON)
-  include(PythonModule)
-  add_subdirectory(bindings)
-endif()
 
 if(KVCLUSTER_BUILD_TESTS)
   add_subdirectory(tests/cpp)

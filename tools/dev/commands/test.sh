@@ -28,26 +28,43 @@ run_ctest() {
   "${command[@]}" --test-dir "$1" --output-on-failure --no-tests=error -j 2
 }
 
+# build_and_run_cpp_tests [<ctest option>...]
+build_and_run_cpp_tests() {
+  # Bash makes a background job ignore Ctrl-C.
+  trap - INT
+  # The Python tests run real servers meanwhile, which must get the processor first.
+  renice -n 10 -p "$BASHPID" >/dev/null
+  lock
+  compile release build "${build_settings[@]}" tests || return
+  unlock
+  run_ctest build "$@"
+}
+
+# The Python tests are idle a third of the time, so the C++ tests are built and run beside them.
 test_natively() {
-  local failed=() ctest_selection=() pytest_selection=()
+  local failed=() ctest_selection=() pytest_selection=() cpp_job cpp_log=build/cpp-tests.log
   if [[ ${1-} != --all ]]; then
     ctest_selection=(--exclude-regex '^Mutants[.]')
     pytest_selection=(-m 'not full')
   fi
   ensure_packages "${test_packages[@]}"
-  build_all test tests
+  build_all test
   ensure_redis_server
   ensure_browser || failed+=("Chromium installation")
-  begin_step "C++ tests"
-  run_ctest build "${ctest_selection[@]}" || failed+=("C++ tests")
+  begin_step "building and running the C++ tests in the background ($cpp_log)"
+  build_and_run_cpp_tests "${ctest_selection[@]}" >"$cpp_log" 2>&1 &
+  cpp_job=$!
   begin_step "Python tests"
   use_venv
-  # The tests are idle a third of the time, so use one extra worker.
   python -m pytest --numprocesses "$(($(jobs) + 1))" --dist loadfile "${pytest_selection[@]}" ||
     failed+=("Python tests")
   begin_step "notebooks"
   # Third-party libraries in the notebook kernels emit warnings, so do not treat them as errors.
   python -m pytest --nbmake notebooks -o filterwarnings=default || failed+=("notebooks")
+  begin_step "C++ tests"
+  wait "$cpp_job" || failed+=("C++ tests")
+  # Omit the progress lines of Ninja and CTest.
+  grep -Ev '^\[[0-9]+/[0-9]+\] |^ +Start +[0-9]+: | Passed +[0-9.]+ sec$' "$cpp_log" || true
   [[ ${#failed[@]} -eq 0 ]] || fail "$(printf '%s; ' "${failed[@]}" | sed 's/; $//')"
 }
 
