@@ -225,6 +225,7 @@ void Proxy::evict(ClientId id, Instant now) {
 // --- closing ---
 
 void Proxy::close(Client& client, std::string_view reason, Instant now) {
+  if (!reason.empty()) closes_.add(reason, now);
   if (!reason.empty()) warn("closed a connection, because " + std::string(reason), now);
   const ClientId id = client.id;
   send_held_reply(client);
@@ -237,7 +238,6 @@ void Proxy::close(Client& client, std::string_view reason, Instant now) {
 
 void Proxy::drop(Client& client, std::string_view reason, Instant now) {
   ++counters_.closed;
-  closes_.add(reason, now);
   close(client, reason, now);
 }
 

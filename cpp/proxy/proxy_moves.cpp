@@ -156,8 +156,6 @@ void Proxy::tick(Instant now) {
 void Proxy::on_choice(const LogLines& log, Instant now) {
   for (const std::string& line : log) ports_.log(line);
   if (chooser_.node_in_use() == node_) return move_if_due(now);
-  if (now - first_close_at_ < kPlainGrace && recent_closes_ > 0)
-    closes_.add("it was only passed through", now, recent_closes_);
   if (now - first_close_at_ < kPlainGrace) counters_.closed += std::exchange(recent_closes_, 0);
   begin_epoch(/*may_answer=*/node_ && chooser_.is_refusing(*node_), now);
 }

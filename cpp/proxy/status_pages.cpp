@@ -1,6 +1,5 @@
 #include "proxy/status_pages.hpp"
 
-#include <fmt/chrono.h>
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -55,11 +54,19 @@ std::string_view ability_to_serve(const NodeChooser& chooser, const ConnectionCo
 // Returns the time of the entry's first event, and of its last one if that differs.
 std::string period(const History::Entry& entry, PageTime time) {
   const auto utc = [time](Instant instant) {
-    return fmt::gmtime(time.unix_seconds - (time.now - instant) / std::chrono::seconds(1));
+    using std::chrono::seconds;
+    const std::chrono::sys_seconds at{
+        seconds(time.unix_seconds - (time.now - instant) / seconds(1))};
+    const auto day = std::chrono::floor<std::chrono::days>(at);
+    const std::chrono::year_month_day date(day);
+    const std::chrono::hh_mm_ss clock(at - day);
+    return fmt::format("{}-{:02}-{:02} {:02}:{:02}:{:02}", int{date.year()}, unsigned{date.month()},
+                       unsigned{date.day()}, clock.hours().count(), clock.minutes().count(),
+                       clock.seconds().count());
   };
-  const bool is_long = entry.last - entry.first >= std::chrono::seconds(1);
-  return fmt::format("{:%F %T}{} UTC", utc(entry.first),
-                     is_long ? fmt::format(" to {:%T}", utc(entry.last)) : "");
+  const std::string first = utc(entry.first);
+  const std::string last = utc(entry.last);
+  return first + (last == first ? "" : " to" + last.substr(last.find(' '))) + " UTC";
 }
 
 }  // namespace
