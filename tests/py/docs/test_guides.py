@@ -89,14 +89,15 @@ def test_a_database_moves_to_another_cluster(sandbox: Sandbox) -> None:
             assert target.mget("session", "job") == [None, b"moves"]
 
 
-def test_fault_testing_examples_pass_except_for_the_bug(sandbox: Sandbox) -> None:
+def test_fault_testing_examples_pass_except_for_the_bugs(sandbox: Sandbox) -> None:
     for body in blocks("fault-testing.md", "python"):
         (sandbox.folder / body.split()[1]).write_text(body)
     output = sandbox.run(
         f'! "{sys.executable}" -m pytest --disable-plugin-autoload '
         "-p kvcluster.testing.pytest_plugin test_*.py"
     )
-    assert "1 failed, 4 passed in" in output
+    assert "2 failed, 4 passed in" in output
+    assert "0.EXISTS.1:pause_task" in output
     assert "pytest test_stock.py::test_each_buyer_takes_one_item --kv-seed=" in output
 
 

@@ -4,13 +4,17 @@ Each scenario takes an `App`, and has the bug unless `app.is_correct`. With KVCL
 every bug must also be found behind harmless commands, and every twin runs with 200 seeds.
 """
 
+import asyncio
 import os
 import time
 import uuid
+from contextlib import asynccontextmanager
 from dataclasses import dataclass
 
 import pytest
 import redis
+import redis.asyncio
+from redis.asyncio.retry import Retry as AsyncRetry
 from redis.backoff import ConstantBackoff
 from redis.retry import Retry
 
@@ -28,7 +32,7 @@ HARMLESS = [
     "ZREM z b",
 ]
 DECREMENT_ONCE = "if redis.call('SADD', KEYS[2], ARGV[1]) == 1 then redis.call('DECR', KEYS[1]) end"
-APPEND_IF_LOCKED = """
+SET_IF_LOCKED = """
 if redis.call('GET', KEYS[1]) ~= ARGV[1] then return 0 end
 redis.call('SET', KEYS[2], ARGV[2])
 return redis.call('DEL', KEYS[1])
@@ -42,14 +46,24 @@ class App:
     is_correct: bool
     prelude: list[str]
 
-    def connect(self, timeout=2):
+    def connect(self):
         retry = Retry(ConstantBackoff(0.1), 100)
         client = redis.from_url(
-            self.cluster.url, decode_responses=True, socket_timeout=timeout, retry=retry
+            self.cluster.url, decode_responses=True, socket_timeout=2, retry=retry
         )
         for command in self.prelude:
             client.execute_command(*command.split())
         return client
+
+    @asynccontextmanager
+    async def connect_async(self):
+        retry = AsyncRetry(ConstantBackoff(0.1), 100)
+        async with redis.asyncio.from_url(
+            self.cluster.url, decode_responses=True, socket_timeout=2, retry=retry
+        ) as client:
+            for command in self.prelude:
+                await client.execute_command(*command.split())
+            yield client
 
     def run(self, process, count=1):
         """Runs `process(number)` in restartable tasks under random faults."""
@@ -102,7 +116,7 @@ def holder_of_an_expired_lock_loses_an_update(app):
             if not app.is_correct:
                 client.set("names", names)
                 return client.eval(UNLOCK, 1, "lock", token)
-            if client.eval(APPEND_IF_LOCKED, 2, "lock", "names", token, names):
+            if client.eval(SET_IF_LOCKED, 2, "lock", "names", token, names):
                 return None
 
     app.run(sign, 3)
@@ -131,12 +145,92 @@ def client_without_a_timeout_hangs_on_a_dead_host(app):
         raise AssertionError("the bug") from error
 
 
+def crash_leaves_a_counter_without_a_ttl(app):
+    async def count(_):
+        async with app.connect_async() as client:
+            if app.is_correct:
+                await client.pipeline().incr("hits").expire("hits", 900, nx=True).execute()
+            elif await client.incr("hits") == 1:
+                await client.expire("hits", 900)
+
+    app.run(count)
+    assert app.store.ttl("hits") > 0, "the bug"
+
+
+def popped_job_is_lost(app):
+    async def next_job(client):
+        if not app.is_correct:
+            return await client.lpop("jobs")
+        await client.lmove("jobs", "mine")
+        return await client.lindex("mine", 0)
+
+    async def work(_):
+        async with app.connect_async() as client:
+            while job := await next_job(client):
+                await client.sadd("done", job)
+                await client.lrem("mine", 1, job)
+
+    app.store.rpush("jobs", "a", "b")
+    app.run(work)
+    assert app.store.smembers("done") == {"a", "b"}, "the bug"
+
+
+def release_deletes_the_lock_of_another_holder(app):
+    async def hold(_):
+        async with app.connect_async() as client:
+            token = uuid.uuid4().hex
+            while (start := time.time()) and not await client.set("lock", token, nx=True, px=1000):
+                await asyncio.sleep(0.05)
+            await asyncio.sleep(0.5)
+            assert await client.get("lock") == token or time.time() > start + 0.99, "the bug"
+            await (client.eval(UNLOCK, 1, "lock", token) if app.is_correct else client.delete("lock"))
+
+    app.run(hold, 3)
+
+
+def winner_of_a_claim_takes_itself_for_a_loser(app):
+    winners = set()
+
+    async def claim(client, name):
+        if await client.set("claim", name, nx=True) or (
+            app.is_correct and await client.get("claim") == name
+        ):
+            winners.add(name)
+
+    async def serve(_):
+        async with app.connect_async() as client:
+            await asyncio.gather(claim(client, "ada"), claim(client, "bob"))
+
+    app.run(serve)
+    assert len(winners) == 1, "the bug"
+
+
+def timeout_is_taken_for_a_failure(app):
+    answers = []
+
+    async def order(_):
+        async with app.connect_async() as client:
+            try:
+                await asyncio.wait_for(client.sadd("orders", "order-1"), 1)
+                answers.append("accepted")
+            except TimeoutError:
+                answers.append("unknown" if app.is_correct else "declined")
+
+    app.run(order)
+    assert answers != ["declined"] or not app.store.exists("orders"), "the bug"
+
+
 SCENARIOS = [
     retry_repeats_a_write,
     crash_before_the_acknowledgement_repeats_a_mail,
     holder_of_an_expired_lock_loses_an_update,
     late_request_overwrites_a_newer_value,
     client_without_a_timeout_hangs_on_a_dead_host,
+    crash_leaves_a_counter_without_a_ttl,
+    popped_job_is_lost,
+    release_deletes_the_lock_of_another_holder,
+    winner_of_a_claim_takes_itself_for_a_loser,
+    timeout_is_taken_for_a_failure,
 ]
 
 

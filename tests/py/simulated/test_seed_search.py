@@ -108,7 +108,7 @@ def test_reports(pytester, monkeypatch):
     result.assert_outcomes(passed=2, failed=4, errors=1, warnings=1)
     for lines in (
         ["E*node ?: became LEADER*", "E*test: INCRBY n 1 -> (no reply)*", "E*INCRBY n 1 lost"],
-        ["Seed * failed. It needs 1 of its *:", "  0.INCRBY.1:lose_reply: * at test_reports.py:*"],
+        ["Seed * failed. It needs 1 fault:", "  0.INCRBY.1:lose_reply: * at test_reports.py:*"],
         ["Replay it: pytest *::test_repeat --kv-seed=* --kv-faults=0.INCRBY.1:lose_reply"],
         ["PYTHONHASHSEED was not set*"],
         ["*FaultNotFired: 3 seeds passed, but no fault was injected"],

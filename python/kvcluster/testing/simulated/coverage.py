@@ -82,11 +82,14 @@ class Plan:
         turns = {place: self._records[place].turns for place in usual}
         self._first = min(usual, key=turns.__getitem__)
         self._round = turns[self._first]
-        # Most runs have all their faults. The others can show a bug that further faults would hide.
+        place, later = self._first, usual[usual.index(self._first) :]
+        # A fault can hide the effect of its neighbor, so some runs have fewer or scattered faults.
+        if self._random.random() < 0.5:
+            self._random.shuffle(later)
         for _ in range(min(max_faults, 1 + int(self._random.random() * 2 * max_faults))):
-            place = min(usual[usual.index(self._first) :], key=turns.__getitem__)
             turns[place] += 1
             self._aim_at(place)
+            place = min(later, key=turns.__getitem__)
         # Its turn counts even if this seed does not reach it.
         self._records[self._first].turns = turns[self._first]
 

@@ -168,6 +168,9 @@ class RandomFaults:
         if self._left <= 0:
             return ""
         if self._plan is not None:
+            earlier = [each.kind for each in self._faults.values() if each.sent.sender is sent.sender]
+            if "pause_task" in earlier and len(weights) > 1:  # Its TTL has probably ended by now.
+                weights.pop("pause_task", None)
             kind = self._plan.choose(sent.place, self.uses[sent.place], weights)
         else:
             kind = draw_kind() if self._is_drawn(sent.command) else None

@@ -64,7 +64,6 @@ class Search(ABC):
         self.run = run
         self.failed: Run | None = None
         self.coverage = Coverage()
-        self._drawn = 0
 
     def new_cluster(self, **arguments: Any) -> SimulatedCluster:
         """Returns the cluster for the run in progress."""
@@ -107,7 +106,7 @@ class Search(ABC):
         run = self.failed if self.failed is not None and self.run.failure is None else self.run
         lines = [f"Seed {run.seed} failed."]
         if self.failed is not None and run.faults:
-            lines[0] += f" It needs {len(run.faults)} of its {format_count(self._drawn, 'fault')}:"
+            lines[0] += f" It needs {format_count(len(run.faults), 'fault')}:"
         if run.cluster is not None and not run.cluster._fault_count():
             lines[0] += " No fault was injected."
         lines += [f"  {name}: {fault}" for name, fault in run.faults.items()]
@@ -138,7 +137,6 @@ class Search(ABC):
         return self.run
 
     def _reduce(self, failed: Run) -> Run:
-        self._drawn = len(failed.faults)
         for name in failed.faults:
             if name in failed.faults:
                 run = self._try(failed.seed, [each for each in failed.faults if each != name])
