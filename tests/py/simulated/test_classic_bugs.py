@@ -183,7 +183,9 @@ def release_deletes_the_lock_of_another_holder(app):
                 await asyncio.sleep(0.05)
             await asyncio.sleep(0.5)
             assert await client.get("lock") == token or time.time() > start + 0.99, "the bug"
-            await (client.eval(UNLOCK, 1, "lock", token) if app.is_correct else client.delete("lock"))
+            await (
+                client.eval(UNLOCK, 1, "lock", token) if app.is_correct else client.delete("lock")
+            )
 
     app.run(hold, 3)
 

@@ -1,5 +1,6 @@
 """Tests where a search puts its faults, which failures it notices, and what it reports."""
 
+import asyncio
 import contextlib
 import re
 import threading
@@ -8,11 +9,12 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 import redis
+import redis.asyncio
 from redis.backoff import ConstantBackoff
 from redis.retry import Retry
 
 from kvcluster import SimulatedCluster
-from kvcluster.testing import search_seeds
+from kvcluster.testing import FaultNotFired, search_seeds
 from kvcluster.testing.simulated.random_faults import KINDS
 
 
@@ -80,6 +82,21 @@ def test_lost_reply_waits_for_the_poll_that_succeeds():
         search_seeds(test, 1, nodes=1)
 
 
+def test_place_of_a_coroutine_is_the_line_that_awaits_it():
+    async def test(cluster):
+        cluster.inject_random_faults(max_faults=0)
+        async with redis.asyncio.from_url(cluster.url, socket_timeout=1) as client:
+            await client.get("a")
+            await asyncio.gather(client.get("a"), client.ttl("a"))
+            await asyncio.wait_for(client.get("a"), 1)
+
+    with pytest.warns(FaultNotFired):
+        places = search_seeds(test, 1).never_hit
+    first = test.__code__.co_firstlineno
+    lines = sorted((each.line.number - first, each.command) for each in places)
+    assert lines == [(3, "GET"), (4, "GET"), (4, "TTL"), (5, "GET")]
+
+
 def test_unknown_kind_in_a_replay_is_refused():
     with pytest.raises(ValueError, match="choose from lose_reply"):
         SimulatedCluster(only_faults=["1.GET.1:loose_reply"])
@@ -94,13 +111,34 @@ def in_pool(function):
         return pool.submit(function)
 
 
-@pytest.mark.parametrize("start", [in_thread, in_pool])
+def in_coroutine(function):
+    async def call():
+        function()
+
+    async def main():
+        await asyncio.wait([task := asyncio.create_task(call())])
+        return task
+
+    return asyncio.run(main())
+
+
+def in_callback(function):
+    async def main():
+        asyncio.get_running_loop().call_soon(function)
+        await asyncio.sleep(1)
+
+    asyncio.run(main())
+
+
+@pytest.mark.parametrize("start", [in_thread, in_pool, in_coroutine, in_callback])
 def test_assertion_that_nobody_reads_fails_its_seed(start):
+    kept = []
+
     def test(cluster):
         def check():
             assert cluster.seed != 2
 
-        start(check)
+        kept.append(start(check))
         cluster.sleep(1)
 
     with pytest.raises(

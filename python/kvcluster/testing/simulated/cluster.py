@@ -32,6 +32,7 @@ from kvcluster.testing.simulated.parts import (
     SimulatedLinks,
     SimulatedProcess,
 )
+from kvcluster.testing.simulated.patches import Patches
 from kvcluster.testing.simulated.proxy import SimulatedProxy
 from kvcluster.testing.simulated.random_faults import KINDS, RandomFaults
 from kvcluster.testing.simulated.report import summary_lines, timeline_lines
@@ -133,7 +134,7 @@ class SimulatedCluster(Cluster):
             SimulatedCluster.current = self
             stack.callback(setattr, SimulatedCluster, "current", None)
             stack.enter_context(intercepting(self._scheduler, self._connections, self.seed))
-            stack.enter_context(self._unseen.watching())
+            self._unseen.install(stack.enter_context(Patches()))
             stack.callback(self._close_disks)
             stack.callback(self._connections.close)
             stack.callback(self._scheduler.close)
@@ -266,6 +267,8 @@ class SimulatedCluster(Cluster):
         """Clears all faults, resumes the tasks, restarts the nodes and waits for convergence."""
         self._scheduler.resume_all()
         super().recover()
+        self._random_faults.finish()
+        self.wait_for_convergence()
 
     def node_client(self, node: int, **options: Any) -> redis.Redis:
         """Returns a plain client for one node, without retries. No fault is aimed at it."""

@@ -86,7 +86,7 @@ class Plan:
         # A fault can hide the effect of its neighbor, so some runs have fewer or scattered faults.
         if self._random.random() < 0.5:
             self._random.shuffle(later)
-        for _ in range(min(max_faults, 1 + int(self._random.random() * 2 * max_faults))):
+        for _ in range(min(max_faults, self._random.randint(1, max(1, max_faults) + len(usual)))):
             turns[place] += 1
             self._aim_at(place)
             place = min(later, key=turns.__getitem__)

@@ -21,6 +21,7 @@ from kvcluster.testing.simulated.patches import (
     caller,
     simulated_loops,
 )
+from kvcluster.testing.simulated.places import find_callers
 
 
 def simulate_event_loops(hub: Connections, patches: Patches) -> None:
@@ -82,7 +83,9 @@ class _Numbered:
 
 
 class Task(_Numbered, asyncio.Task[Any]):
-    pass
+    def __init__(self, *args: Any, **kwargs: Any) -> None:
+        self.callers = find_callers()
+        super().__init__(*args, **kwargs)
 
 
 class Future(_Numbered, asyncio.Future[Any]):

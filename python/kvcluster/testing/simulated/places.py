@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import sys
 from pathlib import Path
 from types import FrameType
@@ -39,13 +40,18 @@ class Callers(NamedTuple):
 
 
 def find_callers() -> Callers:
+    """The callers of an asyncio task are those that have created it, as `wait_for` may do."""
     innermost = None
     frame: FrameType | None = sys._getframe(1)
     while frame is not None:
-        if frame.f_globals.get("__name__", "").partition(".")[0] not in _CLIENTS:
+        module = frame.f_globals.get("__name__", "")
+        if module.partition(".")[0] not in _CLIENTS:
             line = Line(frame.f_code.co_filename, frame.f_lineno)
             innermost = innermost or line
             if _INSTALLED not in line.file:
                 return Callers(innermost, line)
+        elif module == "asyncio.events" and asyncio._get_running_loop():
+            creators = getattr(asyncio.current_task(), "callers", Callers())
+            return Callers(innermost or creators.innermost, creators.application)
         frame = frame.f_back
     return Callers(innermost)

@@ -23,10 +23,10 @@ from kvcluster.testing.simulated.scheduler import Scheduler, ThreadGroup
 from kvcluster.text.wording import format_list
 
 # How often each kind is chosen, in the order in which a search tries them. A node's fault is mostly
-# a pause or a lost reply, so the four together count as one kind. A pause needs the right length.
+# a pause or a lost reply, so the four together count as one kind. A delay needs the right length.
 # A dead host hangs a client without a timeout at any command, which would hide all its other bugs.
 _WEIGHTS = {
-    **{"lose_reply": 1.0, "kill_task_before": 1.0, "pause_task": 2.0, "hold_request": 1.0},
+    **{"lose_reply": 1.0, "kill_task_before": 1.0, "pause_task": 2.0, "hold_request": 1.5},
     **{"kill_task": 1.0, "kill": 0.25, "lose_request": 0.5, "pause": 0.25, "hold_reply": 0.5},
     **{"isolate": 0.25, "cut_power": 0.25, "silence_connections": 0.25},
 }
@@ -39,6 +39,7 @@ _CHANCES = (0.1, 0.7)
 _MAX_SECONDS = 5.0  # Shorter than the default timeout of kvcluster.Client.
 _MAX_TTL_SECONDS = 60.0
 _MAX_PATIENCE_SECONDS = 30.0  # A held request waits this long for its client to give up.
+_OVERTAKING_SECONDS = 0.0002  # Longer than the jitter of a connection, and shorter than a commit.
 # A node fails before, during or after the commit of the command, which takes about 2 ms.
 _MAX_ONSET_SECONDS = 0.003
 # The words that precede a TTL, by their distance from it and its unit in seconds.
@@ -118,6 +119,12 @@ class RandomFaults:
             if isinstance(fault.effect, CommandFault):
                 self._cluster._command_faults.cancel(fault.effect)
 
+    def finish(self) -> None:
+        """Waits until the late requests have run."""
+        for fault in self.injected.values():
+            if isinstance(fault.effect, CommandFault) and fault.kind == "hold_request":
+                fault.effect.release()
+
     def on_command(self, sent: Sent) -> None:
         sender, command = sent.sender, sent.command
         if _ttl_seconds(command):
@@ -168,9 +175,14 @@ class RandomFaults:
         if self._left <= 0:
             return ""
         if self._plan is not None:
-            earlier = [each.kind for each in self._faults.values() if each.sent.sender is sent.sender]
-            if "pause_task" in earlier and len(weights) > 1:  # Its TTL has probably ended by now.
-                weights.pop("pause_task", None)
+            # A second long delay of one task mostly hides the effect of the first.
+            earlier = {
+                each.kind for each in self._faults.values() if each.sent.sender is sent.sender
+            }
+            hidden = earlier & {"pause_task", "hold_request"}
+            weights = {
+                kind: each for kind, each in weights.items() if kind not in hidden
+            } or weights
             kind = self._plan.choose(sent.place, self.uses[sent.place], weights)
         else:
             kind = draw_kind() if self._is_drawn(sent.command) else None
@@ -227,6 +239,7 @@ class RandomFaults:
             if wait(lambda: released.is_set() or sent.socket.is_closed, _MAX_PATIENCE_SECONDS):
                 end = counts[sent.sender] + draw.choice((2, 3, math.inf, math.inf))
                 wait(lambda: released.is_set() or counts[sent.sender] >= end, seconds)
+                wait(None, _OVERTAKING_SECONDS)
             self._cluster._record(0, "released_request", f"request {sent.command} arrives")
 
         return target.faults.arm(CommandFault(target, Stage.REQUEST, "delivered late", hold))

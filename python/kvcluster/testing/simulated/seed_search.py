@@ -155,7 +155,7 @@ class _FunctionSearch(Search):
         try:
             with cluster:
                 if inspect.iscoroutine(result := self._test(cluster)):
-                    cluster.spawn(asyncio.run, result).result()
+                    cluster.spawn(asyncio.run, result).result()  # A notebook has a running loop.
         except KeyboardInterrupt:
             raise
         except BaseException as error:  # This includes SimulationError.
