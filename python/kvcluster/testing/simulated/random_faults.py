@@ -16,6 +16,7 @@ from dataclasses import dataclass
 
 from kvcluster.testing.cluster import Cluster
 from kvcluster.testing.command_faults import Command, CommandFault, CommandTarget, Stage
+from kvcluster.testing.conversation import STREAMING
 from kvcluster.testing.simulated.connections import Sent
 from kvcluster.testing.simulated.coverage import Coverage, Plan
 from kvcluster.testing.simulated.places import Place
@@ -145,6 +146,8 @@ class RandomFaults:
     def _applies(self, kind: str, sent: Sent) -> bool:
         if kind in _NODE_KINDS:  # One node fails at a time, so that the cluster keeps a majority.
             return not self._is_node_down and (kind != "isolate" or len(self._cluster.ids) > 1)
+        if kind.endswith("_reply") and sent.command.name in STREAMING:
+            return False
         if kind in _COMMAND_KINDS:  # No network lies between the application and its proxy.
             return sent.proxy_node == 0
         if kind == "kill_task_before" and sent.sender is not self._scheduler.group:

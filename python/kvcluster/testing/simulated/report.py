@@ -47,7 +47,9 @@ def summary_lines(entries: Iterable[Sent | Event], hit: Container[Command]) -> l
     hits = [
         at
         for at, row in enumerate(rows[: max(faults, default=0)])
-        if isinstance(row, Sent) and (row.command in hit or not _has_reply(row))
+        if isinstance(row, Sent)
+        and (row.command in hit or not _has_reply(row))
+        and row.command.name not in STREAMING
     ]
     for at in hits[-_MAX_FAULTS:]:
         follow(at, lambda one, other: senders[one] is senders[other])
