@@ -55,7 +55,7 @@ def test_waiter_writes_nothing_while_the_holder_renews(kv_sim):
         holder.renew()
         kv_sim.sleep(1.1)
     names = {sent.command.name for sent in commands(kv_sim)[before:]}
-    assert names == {"PEXPIRE", "BLPOP", "EXISTS", "PTTL"}
+    assert names == {"PEXPIRE", "BLPOP", "PTTL"}
     holder.release()
     waiter.result(AT_ONCE)
 
