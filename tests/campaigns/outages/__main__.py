@@ -51,7 +51,8 @@ def main(
 
     The exit code is 1 if a client of the proxy is out for over 10 s or loses a write, if the
     failure of one node repeats a write, loses a pop or closes a connection that should have moved,
-    or if a directly connected subscriber exits or is out for over 60 s.
+    if a restart of the proxy repeats a write or loses a pop, or if a directly connected subscriber
+    exits or is out for over 60 s.
     """
     folder = output or Path("build", time.strftime("outages-%Y%m%d-%H%M%S"))
     if not (names := [name for name in _TRIALS if re.search(only, name)]):

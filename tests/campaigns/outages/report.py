@@ -18,7 +18,10 @@ _FAULTS = {
 }
 # The trials of each table, with their titles. The name of a trial is SETUP/FAULT.
 TABLES = {
-    "With the proxy": {f"proxy/{fault}": title for fault, title in _FAULTS.items()},
+    "With the proxy": {
+        **{f"proxy/{fault}": title for fault, title in _FAULTS.items()},
+        "proxy/stop": "Proxy restarts",
+    },
     "Behind a plain Service": {
         **{f"service/{fault}": title for fault, title in _FAULTS.items()},
         "timeouts/dead-host": "Dead host, with timeouts",
@@ -90,7 +93,9 @@ def violations(results: Results) -> Iterator[str]:
 
 
 def _is_disturbed(trial: str, client: str, result: Result) -> bool:
-    """Returns whether the failure of one node was more than a pause. Subscriptions cannot move."""
+    """Returns whether the fault did more harm than it must. Subscriptions cannot move."""
+    if trial == "proxy/stop":  # All connections close, so Celery runs its jobs again.
+        return bool(result.lost_pops or (result.repeated and client != "Celery"))
     if client.endswith(" subscriber"):
         return trial == "proxy/restart" and result.errors > 1
     # Celery's worker subscribes. After a reconnection, it runs its unacknowledged jobs again.

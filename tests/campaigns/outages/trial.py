@@ -9,7 +9,7 @@ import sys
 import threading
 import time
 from collections import Counter
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import ExitStack, suppress
 from dataclasses import asdict, dataclass
 from functools import partial
@@ -38,7 +38,7 @@ from tests.harness.jobs.stores import (
     chart_flags,
     wait_for,
 )
-from tests.harness.processes import in_background
+from tests.harness.processes import Process, in_background
 
 LIMIT_SECONDS = 60
 RESULT_FILE = "result.json"
@@ -52,6 +52,7 @@ _PRE_STOP_SECONDS = 5
 # BullMQ needs up to 90 s to run a stalled job again.
 _DRAIN_SECONDS = 100
 _MESSAGES_PER_SECOND = 10
+_PROXY_RESTARTS = 5
 _LASTING_FAULTS = {
     "kill": Store.kill,
     "dead-host": Store.kill_host,
@@ -67,7 +68,7 @@ class Result:
     Attributes:
         seconds: the time until it worked again, or None if it did not. For a restart, this is the
             longest pause.
-        errors: the errors that the application saw. For a restart, this is the maximum per node.
+        errors: the errors that the application saw. For restarts, this is the maximum of one.
         other_errors: all errors that are not among those which a move of the proxy may cause.
         repeated: the numbers that were appended, popped or run more than once.
         lost_pops: the elements that left a queue without reaching the application.
@@ -105,6 +106,13 @@ def _mark(event: str) -> float:
     now = time.monotonic()
     print(f"{now:.2f} {event}")
     return now
+
+
+def _restart(process: Process, name: str) -> None:
+    process.send_signal(signal.SIGTERM)
+    if code := process.child.wait(LIMIT_SECONDS):
+        raise HarnessError(f"{name} exited with code {code}")
+    process.ensure_running()
 
 
 def _start_store(stack: ExitStack, setup: str) -> Store:
@@ -167,8 +175,12 @@ class _Trial:
             self._connections = open_connections(self._clients)
             if self._setup == "direct":
                 outages = self._lose_majority(fault)
+            elif fault == "stop":
+                outages = self._measure_restarts(self._each_proxy_restart())
+            elif fault == "restart":
+                outages = self._measure_restarts(self._each_node_restart())
             else:
-                outages = self._restart_nodes() if fault == "restart" else self._fail(fault)
+                outages = self._fail(fault)
             _run_for(_SETTLE_SECONDS)
             # A client must also survive the return of the node.
             recovered = [name for name, (seconds, _) in outages.items() if seconds is not None]
@@ -276,10 +288,9 @@ class _Trial:
             }
         return {name: (longest.get(name), self._errors(name, 0)) for name in self._clients}
 
-    def _restart_nodes(self) -> _Outages:
+    def _each_node_restart(self) -> Iterator[float]:
         """Restarts each node. The proxy's current node is next, unless it has been restarted."""
-        start, remaining = time.monotonic(), set(self.store.hosts)
-        errors, failed = dict.fromkeys(self._clients, 0), set[str]()
+        remaining = set(self.store.hosts)
         while remaining:
             used = self._proxy.current_node() if self._proxy else self.node
             remaining.remove(node := used if used in remaining else min(remaining))
@@ -288,13 +299,23 @@ class _Trial:
             _run_for(_PRE_STOP_SECONDS)
             self._connections |= open_connections(self._clients)
             since = _mark(f"restarting node {node}")
-            process = self.store.process(node)
-            process.send_signal(signal.SIGTERM)
-            if code := process.child.wait(LIMIT_SECONDS):
-                raise HarnessError(f"node {node} exited with code {code}")
-            process.ensure_running()
+            _restart(self.store.process(node), f"node {node}")
             wait_for(self.store.healthy_primary, f"node {node} to rejoin")
             self._select(self.store.hosts)
+            yield since
+
+    def _each_proxy_restart(self) -> Iterator[float]:
+        assert self._proxy is not None
+        for _ in range(_PROXY_RESTARTS):
+            since = _mark("restarting the proxy")
+            _restart(self._proxy.process, "the proxy")
+            yield since
+
+    def _measure_restarts(self, restarts: Iterable[float]) -> _Outages:
+        """`restarts` runs each restart in turn, and yields the time at which it began."""
+        start = time.monotonic()
+        errors, failed = dict.fromkeys(self._clients, 0), set[str]()
+        for since in restarts:
             _run_for(_SETTLE_SECONDS)
             failed.update(self._await_clients(time.monotonic(), self._clients.keys() - failed))
             errors = {name: max(most, self._errors(name, since)) for name, most in errors.items()}

@@ -478,12 +478,12 @@ TEST_F(ProxyTest, LogHasTheNodesReasonAndCountsItsRepetitions) {
 TEST_F(ProxyTest, UnsentOutputMakesLargeRepliesPassAndFinallyExhaustsTheMemory) {
   Peer& reader = open("b");
   Peer& writer = open("b");
-  const Bytes frame = frame_bytes({.place = answered_to(2)}, "large");
+  const Bytes frame = frame_bytes({.place = answered_to(2)}, "12345");
   proxy.on_node_input(reader.id, frame.substr(0, frame.size() - 2), now);
   EXPECT_EQ(reader.to_client, "");
   unsent = 200;
-  proxy.on_node_input(reader.id, "g", now);
-  EXPECT_EQ(reader.to_client, "larg");
+  proxy.on_node_input(reader.id, "4", now);
+  EXPECT_EQ(reader.to_client, "1234");
   send(writer, "c");
   EXPECT_EQ(proxy.counters().released, 1U);
   EXPECT_FALSE(proxy.is_out_of_memory());

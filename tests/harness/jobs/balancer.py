@@ -22,7 +22,7 @@ class Balancer:
     def __init__(self, stack: ExitStack, store: Store) -> None:
         self._nodes = {host: node for node, host in store.hosts.items()}
         run("ip", "link", "set", "lo", "up")
-        stack.enter_context(Process(*self._command(), group=True))
+        self.process = stack.enter_context(Process(*self._command(), group=True))
         self.current_node()  # Waits until the proxy serves.
 
     def current_node(self) -> int:

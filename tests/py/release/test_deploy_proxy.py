@@ -57,6 +57,11 @@ def test_guide_sets_the_variables_of_the_unit() -> None:
     assert "\nExecStart=kv_proxy $PROXY_OPTIONS\n" in UNIT
 
 
+def test_unit_stops_after_ordinary_services() -> None:
+    assert {"DefaultDependencies=no", "Before=basic.target shutdown.target"} <= {*UNIT.split("\n")}
+    assert "network" not in "".join(re.findall(r"(?m)^After=.*", UNIT)), "that is a cycle"
+
+
 def test_unit_does_not_retry_invalid_options() -> None:
     proxy = subprocess.run([find_binary("kv_proxy")], env={}, capture_output=True)
     assert f"\nRestartPreventExitStatus={proxy.returncode}\n" in UNIT

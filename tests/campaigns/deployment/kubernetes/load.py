@@ -5,12 +5,11 @@ import json
 import time
 from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 from datetime import datetime
 from pathlib import Path
 from typing import Any
 
-from kvcluster import Timeout
 from tests.campaigns.deployment.artifacts import IMAGE
 from tests.campaigns.deployment.kubernetes.release import Release, eventually
 
@@ -37,7 +36,6 @@ class Load:
         # The log lines by their first word. Each has its time, a number and any other text.
         self._events: dict[str, list[tuple[float, int, str]]] = {}
         self.repeated = 0
-        self.max_lost_jobs = 0  # In addition to those that Celery drops.
 
     def start(self, port: int, grace_seconds: int = 1) -> None:
         """The writers ignore SIGTERM, so they continue for `grace_seconds` after it."""
@@ -141,15 +139,13 @@ class Load:
         acknowledged = self._numbers("acknowledged")
         last = max(acknowledged)
 
-        def all_ended(exceptions: int) -> bool:
+        def all_ended() -> bool:
             self._read_logs()
             missing = acknowledged - self._numbers("done") - self._numbers("dropped")
-            return max(self._numbers("done")) >= last and len(missing) <= exceptions
+            return max(self._numbers("done")) >= last and not missing
 
         try:
-            with suppress(Timeout):  # A job is not lost while Celery may still restore it.
-                eventually(lambda: all_ended(0), "all jobs")
-            assert all_ended(self.max_lost_jobs)
+            eventually(all_ended, "all jobs")  # A job is not lost while Celery may restore it.
         finally:
             done = self._numbers("done")
             print(

@@ -79,7 +79,6 @@ def replace_proxies(release: Release) -> None:
     watch = f"kubectl get endpointslices -l kubernetes.io/service-name={release.name} --watch"
     watcher = kube.shell(f"{watch} -o jsonpath='{ready_hosts}' &>endpoints & echo $!")
     with under_load(release, celery=True) as load:
-        load.max_lost_jobs = 1  # The proxy may hold the reply to the worker's pop.
         release.upgrade(f"proxy.image={image}")
         eventually(
             lambda: (
