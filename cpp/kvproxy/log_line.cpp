@@ -1,9 +1,10 @@
 #include "kvproxy/log_line.hpp"
 
-#include <fmt/chrono.h>
+#include <fmt/format.h>
 #include <poll.h>
 #include <unistd.h>
 
+#include <array>
 #include <cstdint>
 #include <ctime>
 #include <string>
@@ -19,8 +20,11 @@ bool try_to_log(std::string_view message) {
       ::lseek(STDERR_FILENO, 0, SEEK_CUR) < 0 ? net::open_standard_error() : STDERR_FILENO;
   timespec now{};
   ::clock_gettime(CLOCK_REALTIME, &now);
-  const std::string line = fmt::format("{:%FT%T}.{:03}Z {}\n", fmt::gmtime(now.tv_sec),
-                                       now.tv_nsec / 1'000'000, message);
+  std::tm utc{};
+  std::array<char, 32> time{};
+  (void)std::strftime(time.data(), time.size(), "%FT%T", ::gmtime_r(&now.tv_sec, &utc));
+  const std::string line =
+      fmt::format("{}.{:03}Z {}\n", time.data(), now.tv_nsec / 1'000'000, message);
   pollfd ready{descriptor, POLLOUT, 0};
   return ::poll(&ready, 1, 0) == 1 && ::write(descriptor, line.data(), line.size()) > 0;
 }
