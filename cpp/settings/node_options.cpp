@@ -32,10 +32,11 @@ Status check_host(BytesView flag, const std::string& host) {
 
 Status check_paths(const NodeOptions& options) {
   Status status;
-  for_each_setting(options, [&status]<typename Value>(const Setting& setting, const Value& value) {
+  for_each_setting(options, [&]<typename Value>(const Setting& setting, const Value& value) {
     if constexpr (std::is_same_v<Value, std::string>) {
       const BytesView unit = setting.unit == kNoFlag ? "" : setting.unit;
       if (setting.details.is_secret || (unit != "FILE" && unit != "DIR")) return;
+      if (&value == &options.unixsocket && value.starts_with('\0')) return;  // an abstract socket
       if (const std::string error = check_path(value); !error.empty())
         status = invalid_option(fmt::format("--{}: {}", setting.name, error));
     }
