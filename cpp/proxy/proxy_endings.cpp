@@ -97,7 +97,8 @@ void Proxy::finish_ending(Client& client, bool is_in_doubt, Instant now) {
   std::string reason =
       is_stopping() ? "the proxy is stopping" : "its node would no longer accept its login";
   if (is_in_doubt) return drop(client, reason + ". An unanswered command may have run", now);
-  ++counters_.ended;
+  // The proxy cannot see whether a connection that it only passes through has all of its replies.
+  if (client.mode != Mode::kPlain) ++counters_.ended;
   close(client, reason, now);
 }
 

@@ -530,7 +530,8 @@ TEST_F(ProxyTest, StopLetsTheNodeEndABlockedOrPassedThroughConnection) {
     proxy.on_node_end(peer->id, now, /*is_final=*/true);
     EXPECT_EQ(peer->to_client, "late");
   }
-  EXPECT_EQ(proxy.counters().ended, 2U);
+  EXPECT_EQ(proxy.counters().ended, 1U);
+  EXPECT_EQ(proxy.counters().closed, 0U);
 }
 
 TEST_F(ProxyTest, StopWaitsOneSecondForAPauseAndReportsAMissingReply) {
