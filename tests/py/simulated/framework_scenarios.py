@@ -67,6 +67,7 @@ def test_saq(kv_sim, is_strict):
         await asyncio.sleep(10)
         kv_sim.recover()
         worker.restart()  # It may wait for ever on a dead host.
+        await asyncio.sleep(1)  # Its first sweep would abort a job that it has just taken.
         await queue.disconnect()
         assert await queue.apply("order", timeout=60, poll_interval=0.5) >= 1
         await queue.disconnect()
