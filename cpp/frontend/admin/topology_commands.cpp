@@ -190,6 +190,8 @@ Reply sentinel_sentinels(const CommandCall& call) {
 HandlerResult sentinel_failover(const CommandCall& call, Presence& presence) {
   const Bytes leader = std::to_string(call.view.leader().value());
   if (call.view.leader() == call.options.id) return answer_failover_query(call.view, leader);
+  if (call.view.leader() == kNoNode && call.catch_up.succeeded())  // an election has just begun
+    return Reply::error("INPROG Failover already in progress");
   if (call.view.leader() == kNoNode || applied_level(call.view) < kSeventhLevel)
     return Reply::error(follower_error(call.view));
   return query_peers(presence, std::array<BytesView, 2>{kFailoverQuery, leader}, [](Reply answers) {

@@ -94,11 +94,15 @@ TEST_F(UsersFileTest, StaleLineDoesNotOpenTheDefaultUser) {
   view.set_leader(0);
   prepare(2, open);
   TestClient& client = connect();
-  EXPECT_THAT(call(client, "GET k"), ::testing::StartsWith("-LOADING"));
+  holds_requests = true;
+  EXPECT_EQ(call(client, "KV.HELLO;GET k"), "OK");
+  complete(Outcome::kNoLeader);
+  EXPECT_THAT(replies(client), ::testing::StartsWith("-LOADING"));
   view.set_leader(1);
-  call(client, "GET k");
+  EXPECT_EQ(call(client, "GET k"), "");
+  release();
   advance(std::chrono::milliseconds(10));
-  EXPECT_THAT(call(client, "GET k"), ::testing::StartsWith("-NOAUTH"));
+  EXPECT_THAT(replies(client), ::testing::StartsWith("-NOAUTH"));
 }
 
 TEST_F(UsersFileTest, OnlyALineOpensTheDefaultUser) {
