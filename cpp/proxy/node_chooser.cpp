@@ -120,6 +120,9 @@ void NodeChooser::log_state(NodeIndex index, Instant now, LogLines& log) {
 
 // Waits briefly for the preferred nodes. Otherwise every proxy would choose the fastest node.
 void NodeChooser::choose_first(Instant now, LogLines& log) {
+  for (NodeIndex node = 0; node < size(); ++node) {
+    if (clusters_.is_pending(node)) return;
+  }
   const auto best = best_node({}, now);
   if (!best) return;
   const auto is_checked = [](const Node& node) { return node.is_checked(); };

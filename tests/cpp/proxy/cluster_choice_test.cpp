@@ -67,7 +67,7 @@ TEST_F(ClusterChoiceTest, TieServesNobodyUntilItEnds) {
   EXPECT_EQ(run({kOther, kOriginal}), std::nullopt);
   EXPECT_TRUE(chooser.has_started());
   EXPECT_THAT(log, Contains(HasSubstr("tied between different clusters")));
-  EXPECT_EQ(run({kOther, kOriginal, kOriginal}), 1);
+  EXPECT_EQ(run({kDown, kOriginal}), 1);
 }
 
 TEST_F(ClusterChoiceTest, TwoRecoveriesOfOneClusterAreATie) {
