@@ -96,6 +96,7 @@ def test_empty_node_without_a_password_does_not_warn(start_cluster: StartCluster
         cluster.kill(node)
     shutil.rmtree(cluster.data_dir(1))
     cluster.restart(1)
+    cluster.wait_for(lambda: cluster.log(1).read_text().count("HTTP port") == 2, what="the port")
     assert 'kvcluster_warning{name="no_peer_secret"} 0' in fetch(cluster, "metrics")
 
 
