@@ -14,6 +14,7 @@
 
 #include "base/check.hpp"
 #include "kv/error_line.hpp"
+#include "net/ip_address.hpp"
 #include "net/listening_socket.hpp"
 #include "net/tcp.hpp"
 #include "wire/peer_hello.hpp"
@@ -72,6 +73,7 @@ struct Listener::Impl : std::enable_shared_from_this<Listener::Impl> {
   Status open();
   Status open_port(std::uint16_t& port, bool requires_tls);
   void stop();
+  [[nodiscard]] bool is_local_only() const;
 
   void wait_accept(Acceptor& acceptor);
   void accept_ready(Acceptor& acceptor);
@@ -305,9 +307,19 @@ void Listener::Impl::admit_client(const std::shared_ptr<PendingConnection>& pend
   refuse(pending, response);
 }
 
+bool Listener::Impl::is_local_only() const {
+  return std::ranges::all_of(acceptors, [](const Acceptor& each) {
+    std::error_code ignored;
+    return each.socket.is_unix() ||
+           each.socket.acceptor.local_endpoint(ignored).address().is_loopback();
+  });
+}
+
 void Listener::Impl::admit_peer(const std::shared_ptr<PendingConnection>& pending) {
-  const bool unauthenticated =
-      options.tls && !options.plain_peers && !pending->stream.is_authenticated_peer();
+  // Loopback replaces the secret, but a proxy can pass a remote connection through to it.
+  const bool is_passed_through = !is_local_client(pending->remote) && is_local_only();
+  const bool needs_secret = (options.tls && !options.plain_peers) || is_passed_through;
+  const bool unauthenticated = needs_secret && !pending->stream.is_authenticated_peer();
   if (handlers.peer && !unauthenticated && *peers < options.max_peers) {
     return dispatch(pending, handlers.peer, peers);
   }
@@ -412,13 +424,7 @@ Listener::~Listener() { impl_->stop(); }
 
 void Listener::set_max_clients(std::size_t clients) { impl_->options.max_clients = clients; }
 
-bool Listener::is_local_only() const {
-  return std::ranges::all_of(impl_->acceptors, [](const Acceptor& each) {
-    std::error_code ignored;
-    return each.socket.is_unix() ||
-           each.socket.acceptor.local_endpoint(ignored).address().is_loopback();
-  });
-}
+bool Listener::is_local_only() const { return impl_->is_local_only(); }
 
 std::string Listener::describe() const {
   std::string text;

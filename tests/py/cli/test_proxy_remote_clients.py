@@ -47,6 +47,15 @@ def test_remote_client_needs_a_password(machine: Machine, options: str, http_por
     assert remote_replies() == {"DENIED"}
 
 
+def test_remote_node_needs_the_peer_secret(machine: Machine) -> None:
+    kvstore = str(find_binary("kvstore"))
+    machine.spawn([kvstore, "--id=1", "--port=9001", "--data-dir=one"])
+    machine.await_reply("-p 9001 set k v", "OK")
+    start_proxy(machine, "127.0.0.1:9001")  # Without an HTTP port, it passes connections through.
+    machine.spawn([kvstore, "--id=2", "--port=9002", "--data-dir=two", f"--join={REMOTE}:7000"])
+    machine.await_log("this cluster requires peer authentication")
+
+
 def test_node_that_admits_everybody_does_so_through_the_proxy(machine: Machine) -> None:
     machine.start("--protected-mode no")
     start_proxy(machine, "127.0.0.1:6379")
