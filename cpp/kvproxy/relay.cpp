@@ -16,6 +16,9 @@ using std::chrono::seconds;
 
 // A closed client gets this long to read more of its output, and to close its own end.
 constexpr Duration kCloseTimeout = seconds(10);
+// After the proxy has exited, a client's write fails, and an event loop then discards the replies
+// that it has not read. A busy one gets this long to read them.
+constexpr Duration kReadTime = std::chrono::milliseconds(500);
 constexpr Duration kHandshakeTimeout = seconds(10);
 constexpr char kTlsHandshakeRecord = 0x16;
 // What net::shorten_send_queue() lets the kernel hold. It counts toward a container's limit.
@@ -102,6 +105,7 @@ void Relay::end_input() { channel_ ? channel_->end_output() : node_->end_output(
 
 void Relay::send_to_client(BytesView bytes) {
   is_unused_ = false;
+  sent_at_ = monotonic_now();
   client_.send(bytes);
   if (client_.is_blocked()) watch();
   if (!client_.is_broken()) return;
@@ -127,7 +131,8 @@ bool Relay::finish_closing(Instant now) {
 
 bool Relay::has_delivered() const {
   return !client_.socket.is_open() ||
-         (!client_.is_blocked() && net::unacknowledged_bytes(client_.socket) == 0);
+         (monotonic_now() >= sent_at_ + kReadTime && !client_.is_blocked() &&
+          net::unacknowledged_bytes(client_.socket) == 0);
 }
 
 void Relay::evict() {
@@ -187,7 +192,7 @@ void Relay::on_connected(const std::error_code& connect_error) {
 
 void Relay::flush_client() {
   client_.flush();
-  active_at_ = monotonic_now();
+  active_at_ = sent_at_ = monotonic_now();
   if (!handshake_timer_ || client_.is_handshaking()) return;
   handshake_timer_.reset();
   if (!client_.tls_error().empty()) tls_.log_client_failure(Bytes(client_.tls_error()), active_at_);

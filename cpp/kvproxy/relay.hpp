@@ -54,7 +54,8 @@ class Relay : public std::enable_shared_from_this<Relay> {
 
   // Must be called regularly after close(). Returns true once the client's socket is closed.
   [[nodiscard]] bool finish_closing(Instant now);
-  // Returns true if the client's kernel has all output, so that the process may exit.
+  // Returns true if the client has closed, or has had the time to read all of its output. The
+  // process may then exit.
   [[nodiscard]] bool has_delivered() const;
 
   [[nodiscard]] std::size_t memory_bytes() const { return unsent_.bytes() + proxy_.memory_of(id_); }
@@ -93,7 +94,8 @@ class Relay : public std::enable_shared_from_this<Relay> {
   std::unique_ptr<asio::steady_timer> handshake_timer_;
   std::uint64_t connections_ = 0;  // A handler of an earlier connection to a node does nothing.
   Instant active_at_{};            // after close(), the last time at which output was sent
-  bool is_unused_ = true;          // no plaintext has passed in either direction
+  Instant sent_at_ = Instant::min();
+  bool is_unused_ = true;  // no plaintext has passed in either direction
   bool is_stream_ = false;
   bool awaits_first_byte_ = false;  // instead of connecting
   bool is_connected_ = false;

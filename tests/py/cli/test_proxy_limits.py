@@ -6,6 +6,7 @@ import signal
 import socket
 import subprocess
 import threading
+import time
 from collections.abc import Iterator
 from contextlib import ExitStack, suppress
 from functools import partial
@@ -77,6 +78,17 @@ def test_connections_end_with_no_write_in_doubt(
         assert int(direct.call(["GET", "n"])) == answered.count("INCR")
         left = answered.count("INCR") - answered.count("BLPOP")
         assert direct.call(["LLEN", "jobs"]) == left
+
+
+def test_stop_leaves_time_to_read_the_last_reply(rig: Rig) -> None:
+    """Once the proxy has exited, ioredis fails to write, and resends what it has not read."""
+    proxy = rig.start()
+    client = proxy.connect()
+    asked_at = time.monotonic()
+    assert node_of(client) is not None
+    proxy.process.terminate()
+    assert proxy.process.wait(HANG_SECONDS) == 0
+    assert time.monotonic() - asked_at >= 0.5
 
 
 def test_signal_of_the_compose_file_waits_for_the_clients(rig: Rig) -> None:
