@@ -116,6 +116,7 @@ def test_stalled_readers_are_slowed_down_before_any_is_closed(
         readers = [proxy.connect() for _ in range(count)]
         for reader in readers:
             reader.sendall(pack([["GET", "large"]]))
+        for reader in readers:
             with suppress(ConnectionError):
                 reader.recv(1, socket.MSG_PEEK)
         assert other.call(["PING"]) == b"PONG"
