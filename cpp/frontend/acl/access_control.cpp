@@ -51,7 +51,7 @@ void AccessControl::set_file(UsersFile file) {
   for (const Bytes& hash : configured_passwords(options_)) implied.passwords.push_back(hash);
   implied.any_password = implied.passwords.empty();
   const kv::User* const line = file_.find(kv::kDefaultUser);
-  file_.restates_default = line != nullptr && *line == implied;
+  file_.restates_default = line != nullptr && (*line == implied || *line == kv::default_user());
 }
 
 void AccessControl::passwords_changed(PasswordHashes retired) {

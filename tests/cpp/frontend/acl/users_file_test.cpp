@@ -118,6 +118,7 @@ TEST_F(UsersFileTest, LineOfConfigRewriteChangesNothing) {
   const Index before = state.applied();
   start(1, "user default on nopass sanitize-payload ~* &* +@all");
   options.password = "x";
+  start(1, "user default on nopass sanitize-payload ~* &* +@all");
   start(1, "user default on sanitize-payload >x ~* &* +@all");
   EXPECT_EQ(state.applied(), before);
 }
