@@ -228,19 +228,23 @@ int main(int argc, char** argv) {
       ->type_name("NAME");
   app.add_option("--password-file", settings.password_file, "File that contains the password")
       ->envname("KVCLUSTER_PASSWORD_FILE")
-      ->type_name("FILE");
+      ->type_name("FILE")
+      ->check(check_path);
   app.add_flag("--tls", settings.tls, "Connect with TLS and verify the server certificate");
   app.add_option("--cacert", settings.certificates.ca,
                  "CA certificate for verifying the server. Implies --tls")
       ->envname("KVCLUSTER_CACERT")
-      ->type_name("FILE");
+      ->type_name("FILE")
+      ->check(check_path);
   auto* certificate = app.add_option("--cert", settings.certificates.certificate,
                                      "Client certificate for mutual TLS. Implies --tls")
                           ->envname("KVCLUSTER_CERT")
-                          ->type_name("FILE");
+                          ->type_name("FILE")
+                          ->check(check_path);
   auto* key = app.add_option("--key", settings.certificates.key, "Private key for --cert")
                   ->envname("KVCLUSTER_KEY")
-                  ->type_name("FILE");
+                  ->type_name("FILE")
+                  ->check(check_path);
   certificate->needs(key);
   key->needs(certificate);
   app.add_option("--timeout-ms", settings.timeout_ms,

@@ -49,13 +49,16 @@ void add_flags(CLI::App& app, ProxyFlags& flags) {
       ->type_name("HOST:PORT");
   app.add_option("--tls-cert-file", flags.tls.certificate,
                  "The proxy's own certificate, with which TLS connections survive their node")
-      ->type_name("FILE");
+      ->type_name("FILE")
+      ->check(check_path);
   app.add_option("--tls-key-file", flags.tls.key, "Private key for --tls-cert-file")
-      ->type_name("FILE");
+      ->type_name("FILE")
+      ->check(check_path);
   app.add_option("--tls-ca-file", flags.tls.ca,
                  "CAs that verify the nodes, and the clients if the nodes do [default: the "
                  "system's CAs, for the nodes only]")
-      ->type_name("FILE");
+      ->type_name("FILE")
+      ->check(check_path);
 }
 
 int run(int argc, char** argv) {

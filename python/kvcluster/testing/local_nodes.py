@@ -58,6 +58,8 @@ class LocalNodes:
         self.http_ports: dict[int, ReservedPort] = {}
         self._nodes, self._client_options = nodes, client_options
         self._program, self._flags, self._node_flags = program, dict(flags), node_flags
+        if str(directory).startswith("~"):
+            raise ValueError(f"the directory '{directory}' starts with ~. Write the absolute path")
         self._requested_directory = directory
         self._faults, self._network, self._tls, self._seed = faults, network, tls, seed
         self._guard: Guard | None = None

@@ -136,6 +136,11 @@ def test_unexpanded_tilde_creates_no_directory() -> None:
         assert "starts with ~" in usage(command, 2)
     with pytest.raises(ValueError, match="--data-dir: the path '~/a' starts with ~"):
         Node(1, data_dir="~/a").start()
+    with pytest.raises(ValueError, match="starts with ~"):
+        LocalCluster(directory="~/a")
+    for program, flag in (("kv_proxy", "--tls-ca-file"), ("kv_client", "--password-file")):
+        result = subprocess.run([find_binary(program), flag, "~/a"], capture_output=True, text=True)
+        assert "starts with ~" in result.stderr
     assert not list(Path().iterdir())
 
 
