@@ -85,14 +85,15 @@ Task ProxiedWorkloads::consume(RespClient& client, Bytes queue) {
     if (response.items().empty()) continue;
     const Bytes job = to_text(response.items().back());
     if (const auto earlier = received_jobs_.find(job);
-        earlier != received_jobs_.end() && now() - earlier->second < kMinMoveWait &&
+        earlier != received_jobs_.end() && earlier->second > now() - kMinMoveWait &&
         !may_have_returned_at_once(world_, hosts_, earlier->second))
       client.report(Check::kProxy, fmt::format("{} returned before its stream could move", job));
-    received_jobs_[job] = sent;
+    received_jobs_[job] = connection->is_stream() ? sent : Instant::min();
     // A node may return a pop whose reply is still on its way, but only after an outage or a failed
     // request.
     const bool has_just_moved =
-        connection->attached_at() > sent && connection->node() != nullptr &&
+        connection->is_stream() && connection->attached_at() > sent &&
+        connection->node() != nullptr &&
         connection->replier_attached_at() == connection->attached_at() &&
         now() - connection->attached_at() < Outages::kMinOutage &&
         connection->node()->host().is_serving() &&

@@ -70,7 +70,7 @@ class ProxiedWorkloads {
   std::uint64_t last_value_ = 0;
   std::map<std::pair<kv::Database, Bytes>, List> lists_;
   std::map<Bytes, Bytes> pushed_jobs_;      // the queue of each acknowledged job
-  std::map<Bytes, Instant> received_jobs_;  // when the last pop of each was sent
+  std::map<Bytes, Instant> received_jobs_;  // when its last pop was sent, if on a stream
   std::map<Bytes, int> unanswered_pops_;    // by queue; each may have taken one job
 };
 

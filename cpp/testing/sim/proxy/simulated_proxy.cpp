@@ -192,6 +192,7 @@ bool SimulatedProxy::maybe_fail_link(NodeIndex node) {
 void SimulatedProxy::send_to_node(ClientId client, BytesView bytes) {
   Connection& connection = *connections_.at(client);
   connection.sent_at_ = now();
+  connection.is_stream_ = connection.is_stream_ || bytes.contains(wire::kStreamCommand);
   connection.channel_->send(bytes);
 }
 

@@ -145,6 +145,8 @@ class SimulatedProxy::Connection final : public ClientEnd,
 
   // Returns true if the proxy has ended it, and claims that no unanswered command has run.
   [[nodiscard]] bool has_ended_without_doubt() const { return has_ended_without_doubt_; }
+  // Returns false if the proxy only passes it through.
+  [[nodiscard]] bool is_stream() const { return is_stream_; }
   // The time at which the proxy last connected it to a node.
   [[nodiscard]] Instant attached_at() const { return attached_at_; }
   // The same for the node that sent its last reply.
@@ -171,6 +173,7 @@ class SimulatedProxy::Connection final : public ClientEnd,
   Instant sent_at_{};
   bool has_hung_up_ = false;
   bool is_hang_up_read_ = false;
+  bool is_stream_ = false;
   bool has_ended_without_doubt_ = false;
   bool is_closed_ = false;
 };
