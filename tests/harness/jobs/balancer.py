@@ -6,7 +6,8 @@ from contextlib import ExitStack, suppress
 
 import redis
 
-from tests.harness.commands import KVCLUSTER, run
+from kvcluster.native.binaries import find_binary
+from tests.harness.commands import run
 from tests.harness.jobs.stores import PASSWORD, SENTINEL_PORT, Store, wait_for
 from tests.harness.processes import Process
 
@@ -39,4 +40,4 @@ class Balancer:
     def _command(self) -> list[str]:
         nodes = ",".join(f"{host}:{SENTINEL_PORT}" for host in self._nodes)
         options = "--nodes", nodes, "--listen", f"{self.HOST}:{SENTINEL_PORT}"
-        return [*KVCLUSTER, "proxy", *options, "--max-connections=256"]
+        return [str(find_binary("kv_proxy")), *options, "--max-connections=256"]
