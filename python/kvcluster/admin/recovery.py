@@ -16,7 +16,7 @@ from kvcluster.admin.backup import BackupWriter
 from kvcluster.admin.encryption import encrypting
 from kvcluster.admin.member_probe import Finding, MemberProbe, Presence
 from kvcluster.admin.migration.password_history import copy_password_history
-from kvcluster.admin.migration.redis_files import OWN_DUMPS, replace_file
+from kvcluster.admin.migration.redis_files import OWN_DUMPS, last_settings, replace_file
 from kvcluster.admin.safe_path import check_no_links
 from kvcluster.admin.storage import Location, writing
 from kvcluster.client.directory import Address, parse_address
@@ -233,7 +233,7 @@ def recover(
     source = _replay(_open(newest.path, salvage=bool(newest.corruption)), omit)
     with new_directory(data_dir, newest.node if node is None else node, min_revision) as restore:
         source.write_to(restore.feed)
-        restore.keep_settings(_last_settings(newest.path))
+        restore.keep_settings(last_settings(newest.path))
         # The Redis entry point would otherwise take the node's dump for an attempt to restore.
         lists = [each.path / OWN_DUMPS for each in directories]
         if dumps := b"".join(file.read_bytes() for file in lists if file.exists()):
@@ -272,12 +272,7 @@ def backup_directory(
     with writing(target) as stored, encrypting(stored, recipients) as file:
         writer = BackupWriter(file)
         source.write_to(writer.write)
-        return writer.finish(_last_settings(Path(path)))
-
-
-def _last_settings(data_dir: Path) -> str:
-    file = data_dir / "SETTINGS"  # See docs/internals/format.md.
-    return file.read_text("ascii", errors="ignore") if file.exists() else ""
+        return writer.finish(last_settings(Path(path)))
 
 
 def _open(path: str | os.PathLike[str], *, salvage: bool = False) -> _core.backup.Directory:

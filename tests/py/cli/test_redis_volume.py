@@ -151,7 +151,8 @@ def test_smaller_volume_evicts_only_from_a_full_cache(machine: Machine, is_full:
 
     mount(machine, "512m")
     cache = f"{CACHE} --maxmemory {5 if is_full else 20}mb"
-    on_node(machine, cache, FILL)
+    fill = "for i = 1, 2000 do redis.call('set', i, ('v'):rep(2550)) end return 1"
+    assert on_node(machine, cache, f'eval "{fill}" 0') == "1"
     resize("170")
     if is_full:
         machine.start(cache)
@@ -161,6 +162,19 @@ def test_smaller_volume_evicts_only_from_a_full_cache(machine: Machine, is_full:
         assert machine.spawn([*COMMAND, *cache.split()]).wait(HANG_SECONDS) == 3
     resize(re.findall(r"use a volume of (\d+) MiB", machine.log())[-1])
     assert on_node(machine, cache, "dbsize") == "2000"
+
+
+def test_full_cache_is_restored_onto_an_equal_volume(machine: Machine) -> None:
+    mount(machine, "170m")
+    node = machine.start(CACHE)
+    load = "-t set -r 1000000000 -c 1 -P 50 -d 2100 -n 3000"
+    machine.run("redis-benchmark", "-q", *load.split())
+    machine.kvcluster("backup take cache.kvbackup --nodes 127.0.0.1:6379")
+    stop(node)
+    assert machine.run("find", "volume", "-mindepth", "1", "-delete") == ""
+    machine.kvcluster(f"restore cache.kvbackup --data-dir {machine.directory}/volume/kvcluster")
+    machine.start(CACHE)
+    assert info(machine, "data_bytes") > 2 * MIB
 
 
 def test_quota_in_a_variable_stops_the_swap_too(machine: Machine) -> None:

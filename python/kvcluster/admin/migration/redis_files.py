@@ -89,6 +89,12 @@ class RedisFiles:
         sync(self.directory)
 
 
+def last_settings(data_dir: Path) -> str:
+    """Returns what the node's last start, or its restored backup, has recorded of its settings."""
+    file = data_dir / "SETTINGS"
+    return file.read_text("ascii", errors="ignore") if file.exists() else ""
+
+
 def is_own_dump(dump: Path, data_dir: Path) -> bool:
     """Returns whether `dump` is the last dump of the node that uses `data_dir`."""
     try:

@@ -1,6 +1,7 @@
 """Fits the quota of a cache to its volume, so that the node evicts before its disk is full."""
 
 import os
+import re
 from collections.abc import Callable, Iterable
 from contextlib import suppress
 from pathlib import Path
@@ -8,6 +9,7 @@ from pathlib import Path
 from kvcluster.admin.migration import cache_size
 from kvcluster.admin.migration.cache_size import DISK_BYTES_PER_DATA_BYTE, MIB, RESERVED_BYTES
 from kvcluster.admin.migration.first_start import read_cache_size
+from kvcluster.admin.migration.redis_files import last_settings
 from kvcluster.admin.migration.start_plan import LoadFailed
 
 
@@ -35,7 +37,8 @@ def fit_quota(
         problem = f"{space}, but {needed}. Free space or enlarge the volume"
         if quota == 0:
             raise ValueError(f"the volume is too small for a cache. {problem}")
-        _check_size(data_dir, quota, min(maxmemory, _fitting_bytes(earlier) or maxmemory))
+        earlier_quota = _fitting_bytes(earlier) or _recorded_quota(data_dir) or maxmemory
+        _check_size(data_dir, quota, min(maxmemory, earlier_quota))
         warn(f"maxmemory is reduced to {quota // MIB}mb, unless a value is stored. {problem}")
     if usable != earlier and usable >= RESERVED_BYTES:
         with suppress(OSError):
@@ -60,6 +63,12 @@ def _usable_bytes(data_dir: Path, other_files: Iterable[str], earlier: int) -> i
 
 def _fitting_bytes(usable: int) -> int:
     return max(usable - RESERVED_BYTES, 0) // DISK_BYTES_PER_DATA_BYTE // MIB * MIB
+
+
+def _recorded_quota(data_dir: Path) -> int:
+    """Returns the quota under which a restored or copied directory last ran, or 0."""
+    found = re.search(r"(?m)^max-data-bytes=(\d+)$", last_settings(data_dir))
+    return int(found[1]) if found else 0
 
 
 def _check_size(data_dir: Path, quota: int, earlier_quota: int) -> None:
