@@ -32,7 +32,8 @@ foreach(mutant IN ITEMS
         RetransmittedInputRuns UnsubscribeBeforeCatchUp
         OldEpochAccepted ResumeBeforeFence SavedReplyIgnored OvertakenWriteRuns OvertakenReadRuns
         MissingRepliesTrusted StateAheadOfReplies WatchRenewedByMove ResumedPopUnconfirmed
-        ReturnedPopReplied LateSavedReply HungUpStreamResumed PartialFramePassed)
+        ReturnedPopReplied LateSavedReply HungUpStreamResumed PartialFramePassed
+        FailedRequestKeepsPops)
   add_test(NAME Mutants.SimulatorFinds${mutant}
            COMMAND kv_sim_mutants --first 1 --seeds 100 --seconds 60 --jobs 2 ${mutant})
   set_tests_properties(Mutants.SimulatorFinds${mutant}
