@@ -205,9 +205,16 @@ def kv_cluster(_kv_resources: _Resources, request: pytest.FixtureRequest) -> Loc
 
 
 @pytest.fixture
-def kv_sim(_kv_resources: _Resources, request: pytest.FixtureRequest) -> SimulatedCluster:
+def kv_sim(_kv_resources: _Resources, request: pytest.FixtureRequest) -> Iterator[SimulatedCluster]:
     """A `SimulatedCluster` for this test. The marker `kv_seeds` repeats the test."""
-    return _kv_resources.simulate(_search(request.node), **_size(request.node))
+    search = _search(request.node)
+    cluster = _kv_resources.simulate(search, **_size(request.node))
+    yield cluster
+    if search.run.failure is None and not search.run.is_skipped:
+        with ExitStack() as on_failure:
+            on_failure.callback(_kv_resources.save_artifacts)
+            cluster._raise_unseen()  # Threads and tasks still run while other fixtures end.
+            on_failure.pop_all()
 
 
 def _size(item: pytest.Item) -> dict[str, int]:

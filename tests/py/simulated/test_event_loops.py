@@ -15,6 +15,7 @@ import anyio
 import pytest
 import redis.asyncio
 import uvloop
+import valkey.asyncio
 
 from kvcluster import SimulatedCluster
 from kvcluster.testing import SimulationError, TaskKilled
@@ -182,6 +183,24 @@ def test_loop_and_client_that_outlive_a_cluster_reach_the_next():
                 assert runner.run(client.incr("n")) == 1
             assert runner.run(asyncio.to_thread(time.time)) > REAL_TIME
         runner.run(client.aclose())
+
+
+@pytest.mark.parametrize("library", [redis.asyncio, valkey.asyncio], ids=["redis", "valkey"])
+def test_global_client_serves_every_seed_like_a_new_one(library):
+    def connect():
+        url = "redis://kvcluster.invalid"
+        pool = library.BlockingConnectionPool.from_url(url, max_connections=2)
+        return library.Redis.from_pool(pool)
+
+    async def count(client):
+        return await asyncio.gather(*(client.incr("n") for _ in range(3)))
+
+    runs, client = [], connect()
+    for _ in range(2):
+        with SimulatedCluster(1) as cluster:
+            runs.append((asyncio.run(count(client)), cluster.trace_hash))
+    asyncio.run(client.aclose())
+    assert runs[0] == runs[1]
 
 
 def test_other_kind_of_loop_is_pointed_to_kv_cluster(kv_sim):

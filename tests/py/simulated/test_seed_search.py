@@ -191,6 +191,33 @@ def test_summary_counts_only_the_seeds_that_have_passed(pytester):
     )
 
 
+LATE_FAILURES = """
+import threading, pytest
+
+@pytest.fixture(params=["thread", "task"])
+def worker(kv_sim, request):
+    stop = threading.Event()
+    def work():
+        stop.wait()
+        assert kv_sim.seed != 2
+    kv_sim.spawn(work) if request.param == "task" else threading.Thread(target=work).start()
+    yield
+    stop.set()
+    kv_sim.sleep(1)
+
+@pytest.mark.kv_seeds(3)
+def test_worker(worker):
+    pass
+"""
+
+
+def test_failure_of_a_worker_while_its_fixture_ends_is_reported(pytester):
+    result = run(pytester, LATE_FAILURES)
+    result.assert_outcomes(passed=2, errors=2)
+    result.stdout.fnmatch_lines(["*raised AssertionError*", "Replay it: *--kv-seed=2"] * 2)
+    result.stdout.no_fnmatch_line("*seeds passed*")
+
+
 HISTORY = """
 import pytest
 from kvcluster.testing import RecordedClient

@@ -322,7 +322,7 @@ class SimulatedCluster(Cluster):
     def _fault_count(self) -> int:
         return sum(action.name not in _NO_FAULTS for action in self._actions.events)
 
-    def _end_test(self) -> None:
+    def _raise_unseen(self) -> None:
         self._scheduler.check_children()
         if self._scheduler.failure is not None:
             raise self._scheduler.failure
@@ -331,6 +331,9 @@ class SimulatedCluster(Cluster):
             if error is not None:
                 raise error
         self._unseen.raise_first()
+
+    def _end_test(self) -> None:
+        self._raise_unseen()
         super()._end_test()
         if self._random_faults.was_started and self._needs_random_fault and not self.random_faults:
             self._needs_random_fault = False

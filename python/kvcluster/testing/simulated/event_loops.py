@@ -7,6 +7,7 @@ before the cluster. `polling` lets the loops wait.
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import itertools
 import sys
 from typing import Any
@@ -48,18 +49,35 @@ def simulate_event_loops(hub: Connections, patches: Patches) -> None:
             when += 1e-6 + next(timers) * 1e-10
         return original(loop, when, *args, **kwargs)
 
+    def bind(original: Function, primitive: Any) -> Any:
+        """A global lock or queue, such as that of a client's pool, must serve the next seed too."""
+        if primitive._loop is None and scheduler.has_turn:
+            patches.callback(setattr, primitive, "_loop", None)
+        return original(primitive)
+
     def release_loops() -> None:
-        """A loop that outlives the cluster loses its connections, and returns to real time."""
+        """The loops lose their connections. One that outlives the cluster returns to real time."""
         for loop in list[Any](simulated_loops):
             for fd, transport in list(loop._transports.items()):
-                if fd in hub.by_file and not loop.is_closed():
-                    transport.abort()
+                if fd in hub.by_file:
+                    _abort(transport, loop)
         simulated_loops.clear()
 
     redirect(sys.set_asyncgen_hooks, on_start)
     patches.wrap(asyncio.BaseEventLoop, "call_at", call_at)
+    patches.wrap(asyncio.mixins._LoopBoundMixin, "_get_loop", bind)
     patches.callback(release_loops)
     _number_futures(patches)
+
+
+def _abort(transport: Any, loop: asyncio.AbstractEventLoop) -> None:
+    """Ends a connection, so that a global client opens a new one in the loop of the next seed."""
+    if not loop.is_closed():
+        transport.abort()
+    elif transport._sock is not None:
+        transport._closing = True
+        with contextlib.suppress(RuntimeError):  # The closed loop cannot wake a waiting coroutine.
+            transport._call_connection_lost(None)
 
 
 def _number_futures(patches: Patches) -> None:
