@@ -13,11 +13,7 @@ MAX_LINES = 500
 NO_SLEEP = "wait for a condition instead of sleeping"
 IN_VIRTUAL_TIME = ROOT / "tests/py/simulated"  # A sleep is exact there, and takes no real time.
 NO_SKIP = "do not skip or disable tests"
-EXEMPT = {
-    (NO_SLEEP, IN_VIRTUAL_TIME),
-    (NO_SKIP, ROOT / "tests/py/support/user_namespaces.py"),
-    (NO_SKIP, IN_VIRTUAL_TIME / "test_seed_search.py"),  # It gives such tests to the plugin.
-}
+EXEMPT = {(NO_SLEEP, IN_VIRTUAL_TIME), (NO_SKIP, ROOT / "tests/py/support/user_namespaces.py")}
 MISSING_IN_CONDA = re.compile(r"(?<!`)\b(?:os|signal|fcntl)\.(?:memfd_|pidfd_|MFD_|F_\w*SEAL)\w*")
 FORBIDDEN_IN_TESTS = {
     NO_SKIP: re.compile(r"GTEST_SKIP|DISABLED_|pytest\.(?:mark\.)?(?:skip|xfail)"),

@@ -154,13 +154,13 @@ pytestmark = pytest.mark.kv_seeds(4)
 def test_soft(kv_sim, request):
     request.node.is_wrong = kv_sim.seed == 12
 
-@pytest.mark.xfail(strict=True)
-def test_expected(kv_sim):
+def test_expected(kv_sim, request):
+    request.applymarker("xfail")
     assert kv_sim.seed != 12
 
 def test_skips_and_gaps(kv_sim):
     if kv_sim.seed > 11:
-        pytest.skip()
+        pytest.importorskip("an_optional_library")
     kv_sim.inject_random_faults(["lose_reply"], max_faults=1)
     client = kv_sim.client()
     for command in ("GET", "TTL", "TYPE"):
@@ -179,7 +179,7 @@ def pytest_runtest_makereport(item, call):
 
 def test_summary_counts_only_the_seeds_that_have_passed(pytester):
     pytester.makeconftest(SOFT_PLUGIN)
-    result = run(pytester, SOFT_FAILURES, "--kv-first-seed=10", "--kv-places")
+    result = run(pytester, SOFT_FAILURES, "--kv-first-seed=10", "--kv-places", "-oxfail_strict=1")
     result.assert_outcomes(passed=1, failed=1, xfailed=1)
     result.stdout.fnmatch_lines(
         [
