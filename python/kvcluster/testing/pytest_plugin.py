@@ -210,7 +210,7 @@ def kv_sim(_kv_resources: _Resources, request: pytest.FixtureRequest) -> Iterato
     search = _search(request.node)
     cluster = _kv_resources.simulate(search, **_size(request.node))
     yield cluster
-    if search.run.failure is None and not search.run.is_skipped:
+    if cluster in _open_clusters() and search.run.failure is None and not search.run.is_skipped:
         with ExitStack() as on_failure:
             on_failure.callback(_kv_resources.save_artifacts)
             cluster._raise_unseen()  # Threads and tasks still run while other fixtures end.
