@@ -15,7 +15,8 @@ from redis.retry import Retry
 
 from kvcluster import SimulatedCluster
 from kvcluster.testing import FaultNotFired, search_seeds
-from kvcluster.testing.simulated.random_faults import KINDS
+from kvcluster.testing.simulated.coverage import Coverage, Plan
+from kvcluster.testing.simulated.random_faults import _WEIGHTS, KINDS
 
 
 def connect(cluster):
@@ -69,6 +70,16 @@ def test_commands_after_one_whose_error_ends_the_test_are_hit():
                 client.execute_command(command, "a")
 
     assert search_seeds(test, 6, nodes=1).never_hit == []
+
+
+def test_each_place_of_a_long_test_gets_the_main_kinds_without_an_earlier_fault():
+    places, coverage, openings = range(33), Coverage(), set()
+    coverage._add_survey(dict.fromkeys(places, 1))
+    for seed in range(200):
+        plan = Plan(coverage, seed, max_faults=4)
+        faults = [(place, plan.choose(place, 1, _WEIGHTS)) for place in places]
+        openings.add(next(each for each in faults if each[1]))
+    assert openings >= {(place, kind) for place in places for kind in KINDS[:4]}
 
 
 def test_lost_reply_waits_for_the_poll_that_succeeds():

@@ -11,11 +11,15 @@ from dataclasses import dataclass, field
 from kvcluster.testing.simulated.places import Place
 from kvcluster.text.wording import format_count, format_list
 
+_ALL_KINDS_TURNS = 16  # A place needs about this many faults to get each of the 12 kinds.
+
 
 @dataclass(slots=True)
 class _Record:
     uses: int = 0  # In the first run that reached the place.
     turns: int = 0
+    openings: int = 0  # The runs that were to begin their faults here.
+    opened: set[str] = field(default_factory=set)  # The kinds of their first faults.
     tries: Counter[str] = field(default_factory=Counter)  # It has every kind that applies.
     hits: set[str] = field(default_factory=set)
 
@@ -69,6 +73,7 @@ class Plan:
 
     The usual places take turns in the order of their first use. A run begins its faults at the one
     with the fewest turns, so nothing keeps it from that place, and its tasks still overlap there.
+    An earlier fault can hide a race. So once all have had every kind, they take turns to be first.
     Any other place, such as one in an error handler, gets a fault if it is reached and is behind.
     """
 
@@ -80,8 +85,12 @@ class Plan:
         if not usual:
             return
         turns = {place: self._records[place].turns for place in usual}
-        self._first = min(usual, key=turns.__getitem__)
-        self._round = turns[self._first]
+        openings = {place: self._records[place].openings for place in usual}
+        self._round = min(turns.values())
+        self._first = min(
+            usual, key=(turns if self._round < _ALL_KINDS_TURNS else openings).__getitem__
+        )
+        self._records[self._first].openings += 1
         place, later = self._first, usual[usual.index(self._first) :]
         # A fault can hide the effect of its neighbor, so some runs have fewer or scattered faults.
         if self._random.random() < 0.5:
@@ -97,7 +106,8 @@ class Plan:
         """Returns the kind of fault, if any, for this use of the place. Uses count from 1.
 
         Args:
-            weights: The kinds that apply. The untried ones come first, in this order.
+            weights: The kinds that apply. The untried ones come first, in this order. So do those
+                with a weight of at least 1 that have never begun a run at this place.
         """
         record = self._records[place]
         record.tries.update(dict.fromkeys(weights, 0))
@@ -110,6 +120,9 @@ class Plan:
         record.turns += place != self._first
         jitter = self._random.uniform
         kind = min(weights, key=lambda each: record.tries[each] / weights[each] * jitter(1, 2))
+        if place == self._first and use == min(self._targets[place]):
+            main = (each for each in weights if weights[each] >= 1 and each not in record.opened)
+            record.opened.add(kind := next(main, kind))
         record.tries[kind] += 1
         return kind
 
