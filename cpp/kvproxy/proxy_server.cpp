@@ -132,6 +132,7 @@ void ProxyServer::on_wake() {
 void ProxyServer::fit_memory() {
   if (!proxy_.is_out_of_memory()) return;
   std::vector<std::pair<std::size_t, std::shared_ptr<Relay>>> holders;
+  holders.reserve(relays_.size() + closing_.size());
   for (const auto& [id, relay] : relays_) holders.emplace_back(relay->memory_bytes(), relay);
   for (const auto& relay : closing_) holders.emplace_back(relay->memory_bytes(), relay);
   std::ranges::sort(holders);
