@@ -17,7 +17,7 @@ class StreamPop : public ProxiedTest {
     view.service_state.check(view.time);
     run();
   }
-  void fail_record(Outcome outcome, kv::Reply reply = {}) {
+  void fail_record(Outcome outcome, const kv::Reply& reply = {}) {
     holds_requests = true;
     lose(recorder, "SET done 1");
     while (!held.empty()) complete(outcome, reply);
