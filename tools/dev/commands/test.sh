@@ -43,6 +43,7 @@ build_and_run_cpp_tests() {
 # The Python tests are idle a third of the time, so the C++ tests are built and run beside them.
 test_natively() {
   local failed=() ctest_selection=() pytest_selection=() cpp_job cpp_log=build/cpp-tests.log
+  local wheel_tests=tests/py/release/test_wheel.py
   if [[ ${1-} != --all ]]; then
     ctest_selection=(--exclude-regex '^Mutants[.]')
     pytest_selection=(-m 'not full')
@@ -56,8 +57,8 @@ test_natively() {
   cpp_job=$!
   begin_step "Python tests"
   use_venv
-  python -m pytest --numprocesses "$(($(jobs) + 1))" --dist loadfile "${pytest_selection[@]}" ||
-    failed+=("Python tests")
+  python -m pytest --numprocesses "$(($(jobs) + 1))" --dist loadfile "${pytest_selection[@]}" \
+    --ignore "$wheel_tests" || failed+=("Python tests")
   begin_step "notebooks"
   # Third-party libraries in the notebook kernels emit warnings, so do not treat them as errors.
   python -m pytest --nbmake notebooks -o filterwarnings=default || failed+=("notebooks")
@@ -65,6 +66,11 @@ test_natively() {
   wait "$cpp_job" || failed+=("C++ tests")
   # Omit the progress lines of Ninja and CTest.
   grep -Ev '^\[[0-9]+/[0-9]+\] |^ +Start +[0-9]+: | Passed +[0-9.]+ sec$' "$cpp_log" || true
+  # The wheel is built in the directory that the C++ tests were using.
+  if [[ ${1-} == --all ]]; then
+    begin_step "tests of the wheel"
+    python -m pytest "$wheel_tests" || failed+=("tests of the wheel")
+  fi
   [[ ${#failed[@]} -eq 0 ]] || fail "$(printf '%s; ' "${failed[@]}" | sed 's/; $//')"
 }
 
