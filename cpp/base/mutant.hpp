@@ -116,7 +116,6 @@ namespace kvcluster {
   X(CommittedReplyDropped, "a node that was away closes connections before it replies")       \
   X(OutageConfirmsPop, "a node confirms its pops after it has failed its clients")            \
   X(FailedRequestKeepsPops, "a node confirms its pops after it has failed a request")         \
-  X(StreamPopReturnedAtOnce, "a node returns the pop of a stream before the stream can move") \
   X(ConfirmationWithoutMajority, "a leader without a majority logs a timed confirmation")     \
   /* redelivery */                                                                            \
   X(PopConfirmedEarly, "a pop is confirmed before its reply has left the node")               \

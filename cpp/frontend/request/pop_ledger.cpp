@@ -36,7 +36,6 @@ void PopLedger::settle(kv::SettledPop pop, Duration delay) {
 }
 
 bool PopLedger::return_pops(Duration move_wait) {
-  if (mutated(Mutant::kStreamPopReturnedAtOnce)) move_wait = {};
   bool has_returned = false;
   for (const auto& [index, pop] : pops_) {
     has_returned |= !pop.is_returned;
