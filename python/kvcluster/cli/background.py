@@ -263,7 +263,8 @@ class BackgroundCluster:
                 "http-port": _http_port(node.port),
             },
         )
-        (spec.data_dir / NEEDS_PASSWORD).unlink(missing_ok=True)  # `up` never has a password.
+        with suppress(OSError):  # The node reports a directory that it cannot use.
+            (spec.data_dir / NEEDS_PASSWORD).unlink()  # `up` never has a password.
         node.log.touch(mode=0o600)
         process = NodeProcess(spec)
         try:
