@@ -15,8 +15,8 @@ from kvcluster.text.files import without_byte_order_mark
 
 _MAX_KEY_FILE_BYTES = 1 << 20
 _RECIPIENT_VARIABLE = "KVCLUSTER_BACKUP_RECIPIENT"
-# A URL that lacks a character, a target of scp, or a home directory that no shell has expanded.
-_MISTYPED_LOCATION = re.compile(r"(s3|gs|gcs)(:(?!//)|//)|[\w.@-]+:/(?!/)|~")
+# A URL that lacks a character, or a target of scp.
+_MISTYPED_LOCATION = re.compile(r"(s3|gs|gcs)(:(?!//)|//)|[\w.@-]+:/(?!/)")
 # fromisoformat alone takes any character for the T, and reads 14.03 as 14:00:00.03.
 _TIME = re.compile(
     r"(\d{4}-?\d\d-?\d\d)(?:([Tt ]\d\d:?\d\d(?::?\d\d(?:[.,]\d+)?)?)"

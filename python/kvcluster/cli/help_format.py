@@ -58,7 +58,7 @@ class PlainUsage(TyperCommand):
             words = value if isinstance(value, (list, tuple)) else [value]
             if "" in words and name not in _MAY_BE_EMPTY:
                 context.fail(f"{_label(parameter)} is empty")
-            is_path = parameter.metavar in ("FILE", "DIR")
+            is_path = parameter.metavar in ("FILE", "DIR", "TARGET")
             if is_path and any(str(word).startswith("~") for word in words):
                 context.fail(
                     f"{_label(parameter)} starts with ~, which the shell has not expanded. "

@@ -134,6 +134,8 @@ def test_every_command_refuses_empty_arguments() -> None:
 def test_unexpanded_tilde_creates_no_directory() -> None:
     for command in ("up --dir=~/a", "init --out=~/a", "restore b --data-dir=~/a"):
         assert "starts with ~" in usage(command, 2)
+    for command in ("backup", "archive", "export"):
+        assert "starts with ~" in run(f"{command} ~/b/", 2)
     with pytest.raises(ValueError, match="--data-dir: the path '~/a' starts with ~"):
         Node(1, data_dir="~/a").start()
     with pytest.raises(ValueError, match="starts with ~"):
@@ -199,7 +201,7 @@ def test_mistyped_subcommand_takes_no_backup(words: str) -> None:
     refuse(f"backup {words}", "has no command")
 
 
-@pytest.mark.parametrize("location", ["s3:/bucket/", "s3:bucket/", "s3//b/", "me@kv1:/b/", "~/b/"])
+@pytest.mark.parametrize("location", ["s3:/bucket/", "s3:bucket/", "s3//b/", "me@kv1:/b/"])
 def test_mistyped_url_creates_no_local_directory(location: str) -> None:
     for command in ("backup", "archive", "export"):
         assert "expected a local path" in run(f"{command} {location}", 2)
