@@ -107,7 +107,9 @@ def test_every_setting_reaches_the_node(machine: Machine) -> None:
         "databases": "4",
         "cluster-enabled": "yes",
     }
-    assert {*given, "dir", "dbfilename", "save", "requirepass"} == set(TRANSLATED)
+    # test_redis_users.py and test_redis_settings.py cover these.
+    hardening = "aclfile", "acl-pubsub-default", "min-replicas-to-write"
+    assert {*given, *hardening, "dir", "dbfilename", "save", "requirepass"} == set(TRANSLATED)
     machine.start("--requirepass x " + " ".join(f"--{name} {given[name]}" for name in given))
     login = f"-h {REMOTE} -p 7000 -a x"
     assert json.loads(machine.cli(f"{login} --json config get {' '.join(given)}")) == given
