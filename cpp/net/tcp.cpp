@@ -166,10 +166,15 @@ bool has_hung_up(const tcp::socket& socket) {
   return ::poll(&request, 1, 0) > 0;  // POLLHUP and POLLERR are always reported
 }
 
+// Unlike getpeername(), the option also works after a reset. A client's commands can precede that.
 std::string remote_address(const tcp::socket& socket) {
   std::error_code error;
-  const auto remote = socket.remote_endpoint(error);
-  return error ? std::string() : endpoint_text(remote);
+  tcp::endpoint remote = socket.local_endpoint(error);  // The option requires the exact size.
+  auto size = static_cast<socklen_t>(remote.size());
+  if (error ||
+      ::getsockopt(descriptor_of(socket), SOL_SOCKET, SO_PEERNAME, remote.data(), &size) != 0)
+    return {};
+  return endpoint_text(remote);
 }
 
 std::string local_address(const tcp::socket& socket) {
