@@ -1,6 +1,6 @@
 kv_layer(base
-  SOURCES check.cpp cluster_lineage.cpp crc32c.cpp digest.cpp endpoint.cpp feature_level.cpp
-          result.cpp secret_text.cpp siphash.cpp xxh3.cpp
+  SOURCES check.cpp cluster_lineage.cpp crc32c.cpp delay_comparison.cpp digest.cpp endpoint.cpp
+          feature_level.cpp result.cpp secret_text.cpp siphash.cpp xxh3.cpp
   PRIVATE_DEPENDS kvcluster::dep_b2 kvcluster::dep_xxhash)
 
 # See mutant.hpp.
