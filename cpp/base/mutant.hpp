@@ -132,6 +132,8 @@ namespace kvcluster {
   X(SavedReplyIgnored, "an applied write runs again after a move")                            \
   X(OvertakenWriteRuns, "a write runs after a later write of its stream")                     \
   X(OvertakenReadRuns, "a read that runs again sees a later write of its stream")             \
+  X(PastReadTooEarly, "a read that runs again misses the entry before its next write")        \
+  X(ChangedKeyReadAgain, "a read runs again on a changed key that has no old version")        \
   X(MissingRepliesTrusted, "a node decides a write that precedes its saved replies")          \
   X(StateAheadOfReplies, "a frame has the state of commands that are not answered")           \
   X(WatchRenewedByMove, "a move forgets the changes to watched keys")                         \

@@ -55,6 +55,7 @@ void set_buffer_sizes(const settings::NodeOptions& options, node::Options& node)
   node.store.max_dirty_bytes = budget.dirty_page_bytes;
   node.watch_buffer_bytes = budget.watch_bytes;
   node.saved_reply_bytes = budget.saved_reply_bytes;
+  node.old_version_bytes = budget.old_version_bytes;
 }
 
 }  // namespace

@@ -91,6 +91,7 @@ kv_layer(kv
     machine/executor.cpp
     machine/history_checksum.cpp
     machine/meta.cpp
+    machine/past_read.cpp
     machine/rehearsal.cpp
     machine/saved_replies.cpp
     machine/state_machine.cpp
@@ -128,6 +129,7 @@ kv_layer(kv
     state/keyspace_flush.cpp
     state/named_records.cpp
     state/events/notifications.cpp
+    state/old_versions.cpp
     state/operation.cpp
     state/overflow.cpp
     state/pages.cpp

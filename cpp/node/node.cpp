@@ -202,6 +202,7 @@ Status Node::start_runner(raft::Restored restored, BytesView state_machine_meta)
   auto state = std::make_unique<kv::StateMachine>(store_->table());
   state->set_default_event_classes(options_.event_classes);
   state->set_saved_reply_bytes(options_.saved_reply_bytes);
+  state->set_old_version_bytes(options_.old_version_bytes);
   if (!state_machine_meta.empty()) {
     if (const Status valid = restore_state(*state, state_machine_meta, *store_, ports_); !valid) {
       if (valid.error().code != ErrorCode::kCorruption || is_clean_start()) return valid;

@@ -38,9 +38,11 @@ struct MemoryBudget {
   std::size_t allocator_reserve_bytes = std::min(total_bytes / 32, 16 * kMiB);
   // The replies to the recent writes of proxies.
   std::size_t saved_reply_bytes = std::min(total_bytes / 64, 32 * kMiB);
+  // The records that recent writes have replaced, for the reads of a moving proxy.
+  std::size_t old_version_bytes = std::min(total_bytes / 64, 32 * kMiB);
   // The active and the frozen memtable together.
   std::size_t memtable_bytes =
-      remaining_bytes / 8 * 5 - allocator_reserve_bytes - saved_reply_bytes;
+      remaining_bytes / 8 * 5 - allocator_reserve_bytes - saved_reply_bytes - old_version_bytes;
   // Buffered requests and replies.
   std::size_t client_bytes = remaining_bytes - remaining_bytes / 8 * 5;
 

@@ -32,7 +32,8 @@ constexpr std::uint8_t kDatabaseTag = 0xF0;  // greater than every Operation val
 constexpr char kUserTag = '\xEF';
 constexpr char kAclCheckTag = '\xEE';
 constexpr char kStreamTag = '\xED';
-static_assert(static_cast<std::uint8_t>(kStreamTag) > std::to_underlying(Operation::kMax));
+constexpr char kPastTag = '\xEC';
+static_assert(static_cast<std::uint8_t>(kPastTag) > std::to_underlying(Operation::kMax));
 
 void put_user(BytesView user, Bytes& out) {
   if (user.empty()) return;
@@ -116,6 +117,19 @@ void encode(const StreamTag& tag, Bytes& out) {
   encoder.varint(tag.stream);
   encoder.varint(2 * tag.position + (tag.is_blocking ? 1 : 0));
   encoder.bytes(tag.user);
+}
+
+void encode(const PastTag& tag, Bytes& out) {
+  out.push_back(kPastTag);
+  Encoder(out).varint(tag.write.value());
+}
+
+std::optional<PastTag> take_past_tag(BytesView& encoded) {
+  if (!encoded.starts_with(kPastTag)) return std::nullopt;
+  Decoder in(encoded.substr(1));
+  const PastTag tag{Index(in.varint())};
+  encoded = in.raw(in.remaining());
+  return tag;
 }
 
 std::optional<StreamTag> take_stream_tag(BytesView& encoded) {

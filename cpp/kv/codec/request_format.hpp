@@ -21,6 +21,9 @@
 //   u8 0xED | 16 bytes proxy | varint epoch | varint stream | varint (2 x position + is_blocking)
 //           | bytes user, empty for the default user
 //   u8 0xEE | bytes user, empty for the default user | varint (2 x revision + with_credentials)
+//
+// A read never leaves its node. It may have a PastTag in place of the StreamTag:
+//   u8 0xEC | varint write
 #pragma once
 
 #include <array>
@@ -73,7 +76,7 @@ enum class Operation : std::uint8_t {
   kHashGetMany = 132,
   kReadFunction = 158,
   kFenceProxy = 183,
-  kMax = 0xEC,  // the prefixes of a request use the higher values
+  kMax = 0xEB,  // the prefixes of a request use the higher values
 };
 
 // The bits of Request::flags that several command families or layers share. Each operation has its
@@ -136,6 +139,11 @@ struct StreamTag {
   std::uint64_t position = 0;  // of the end of the command in the stream's input
   bool is_blocking = false;    // a nil reply does not end the command
   BytesView user{};            // empty for the default user
+};
+
+// Makes a read see the state just before an applied write (machine/past_read.hpp).
+struct PastTag {
+  Index write;
 };
 
 struct OnceRequest {
@@ -205,7 +213,9 @@ void encode(const Request& request, Bytes& out);
 // The caller must then append the request.
 void encode(const AclCheck& check, Bytes& out);
 void encode(const StreamTag& tag, Bytes& out);
+void encode(const PastTag& tag, Bytes& out);
 std::optional<StreamTag> take_stream_tag(BytesView& encoded);
+std::optional<PastTag> take_past_tag(BytesView& encoded);
 // Removes the StreamTag and the AclCheck from a top-level request, if it has them. peek_operation()
 // and the decoders reject a request that still has one.
 std::optional<AclCheck> take_acl_check(BytesView& encoded);

@@ -13,7 +13,6 @@
 #include "kv/collection/hash.hpp"
 #include "kv/machine/omitted_reply.hpp"
 #include "kv/machine/running_request.hpp"
-#include "kv/machine/state_machine.hpp"
 #include "kv/state/proxy_epochs.hpp"
 
 namespace kvcluster::kv {
@@ -183,8 +182,8 @@ bool Executor::watched_key_changed(const TransactionRequest& transaction) const 
   return keyspace_.deletions().may_have_existed(missing);
 }
 
-Reply Executor::read(const StateMachine& state, BytesView encoded, const ReadTime& time,
-                     const Limits& limits, ScriptEngine* scripts) {
+Reply Executor::read(Index applied, const StateMachine* state, BytesView encoded,
+                     const ReadTime& time, const Limits& limits, ScriptEngine* scripts) {
   const BytesView with_user = encoded;
   bool passes = passes_acl_check(users_, encoded);
   if (mutated(Mutant::kReadWithOldPermissions)) passes = true;
@@ -194,14 +193,14 @@ Reply Executor::read(const StateMachine& state, BytesView encoded, const ReadTim
   const WallMillis now = std::clamp(time.expired_by, time_, kMaxTimeMs);
   RandomDraws rehearsed{.seed = time.random_seed, .is_fixed = true};
   const ReadContext context{.keyspace = keyspace_,
-                            .index = state.applied(),
+                            .index = applied,
                             .now = now,
                             .ttl_now = std::max({now, time.due_by, time.estimate}),
                             .wall_offset = wall_offset_,
                             .users = users_,
                             .scripts = scripts,
                             .draws = time.random_seed != 0 ? rehearsed : read_draws_,
-                            .state = is_transaction ? nullptr : &state};
+                            .state = is_transaction ? nullptr : state};
   // KV.HASH updates the state checksum, which must not be interrupted.
   std::optional<RunningRequest::Scope> running;
   std::optional<Meter::Scope> scope;

@@ -42,8 +42,9 @@ class Executor {
   // Advances the time, runs the request without limits, and frees garbage.
   // See StateMachine::apply() for `needs_reply`. Requires: the request does not run Lua.
   Reply run_entry(Index index, const CommandEntry& entry, bool needs_reply);
-  // Runs a read or a read-only transaction under `limits`. See StateMachine::read().
-  Reply read(const StateMachine& state, BytesView encoded, const ReadTime& time,
+  // Runs a read or a read-only transaction under `limits`. See StateMachine::read(), and
+  // ReadContext for `applied` and `state`.
+  Reply read(Index applied, const StateMachine* state, BytesView encoded, const ReadTime& time,
              const Limits& limits, ScriptEngine* scripts);
 
   // --- the steps of an entry ---

@@ -114,6 +114,7 @@ void Rehearsal::run(absl::FunctionRef<void(Keyspace&)> work) {
 
 void Rehearsal::run_request(BytesView encoded, std::uint64_t random_seed) {
   draws_ = {.seed = random_seed, .is_fixed = true};
+  take_past_tag(encoded);  // most of the records that it reads are still in the table
   run_entry(state_.applied().next(), {.request = encoded});
 }
 

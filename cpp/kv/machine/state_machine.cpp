@@ -15,6 +15,7 @@
 #include "kv/machine/dry_run.hpp"
 #include "kv/machine/executor.hpp"
 #include "kv/machine/meta.hpp"
+#include "kv/machine/past_read.hpp"
 #include "kv/machine/saved_replies.hpp"
 #include "kv/state/keyspace.hpp"
 #include "kv/state/operation.hpp"
@@ -75,6 +76,13 @@ struct StateMachine::Impl {
     return reply;
   }
 
+  Reply read(const StateMachine& state, BytesView request, const ReadTime& time,
+             const Limits& limits, ScriptEngine* scripts) {
+    if (const auto past = take_past_tag(request))
+      return past_reads.read(past->write, request, limits, scripts);
+    return executor.read(meta.index, &state, request, time, limits, scripts);
+  }
+
   Table& table;
   Meta meta;
   StateChecksum hash{HashKey{}, kFirstLevel};
@@ -83,6 +91,7 @@ struct StateMachine::Impl {
   Users users{hash, meta.users};
   Executor executor{keyspace, users, meta.time, meta.wall_offset};
   SavedReplies saved_replies;
+  PastReads past_reads{table, keyspace, hash, users, meta};
   Index fenced;  // the last entry that was refused because of its epoch
   ChangeObserver* observer = nullptr;
   std::uint64_t apply_work = 0;
@@ -167,8 +176,10 @@ Reply StateMachine::apply(LogPosition position, BytesView payload, bool needs_re
   const std::uint64_t work_before = work();
   BytesView untagged = entry->request;
   const std::optional<StreamTag> tag = take_stream_tag(untagged);
+  impl_->past_reads.begin_entry(position.index, tag.has_value());
   Reply reply = tag ? impl_->run_and_save(position.index, *entry, *tag, needs_reply)
                     : impl_->executor.run_entry(position.index, *entry, needs_reply);
+  impl_->past_reads.end_entry(position.index);
   for (const Index pop : impl_->keyspace.pending_pops().take_returned()) {
     if (mutated(Mutant::kReturnedPopReplied)) break;
     impl_->saved_replies.erase(pop);
@@ -186,6 +197,12 @@ const SavedReplies& StateMachine::saved_replies() const { return impl_->saved_re
 
 void StateMachine::set_saved_reply_bytes(std::size_t bytes) {
   impl_->saved_replies.set_max_bytes(bytes);
+}
+
+const OldVersions& StateMachine::old_versions() const { return impl_->past_reads.versions(); }
+
+void StateMachine::set_old_version_bytes(std::size_t bytes) {
+  impl_->past_reads.versions().set_max_bytes(bytes);
 }
 
 const Deadlines& StateMachine::session_deadlines() const {
@@ -237,15 +254,13 @@ std::optional<std::int64_t> StateMachine::decode_wall_offset_entry(BytesView pay
 
 Reply StateMachine::read(BytesView encoded_request, WallMillis now, const Limits& limits,
                          ScriptEngine* scripts) const {
-  return impl_->executor.read(*this, encoded_request, {.estimate = now}, limits, scripts);
+  return impl_->read(*this, encoded_request, {.estimate = now}, limits, scripts);
 }
 
 std::optional<Reply> StateMachine::try_read(BytesView encoded_request, const ReadTime& time,
                                             const Limits& limits, ScriptEngine* scripts) const {
   std::optional<Reply> reply;
-  const auto run = [&] {
-    reply = impl_->executor.read(*this, encoded_request, time, limits, scripts);
-  };
+  const auto run = [&] { reply = impl_->read(*this, encoded_request, time, limits, scripts); };
   if (!impl_->keyspace.try_read(time.due_by, run)) reply.reset();
   return reply;
 }
@@ -336,6 +351,7 @@ Status StateMachine::restore(BytesView meta) {
   impl_->hash = restored->hash;
   impl_->keyspace.restore(restored->counts);
   impl_->saved_replies.restart(impl_->meta.index);
+  impl_->past_reads.restart();
   if (impl_->observer != nullptr) impl_->observer->restored(impl_->meta.index);
   return {};
 }

@@ -26,6 +26,7 @@
 namespace kvcluster::kv {
 
 class DryRun;
+class OldVersions;
 class Rehearsal;
 class SavedReplies;
 class ScriptEngine;
@@ -87,6 +88,8 @@ class StateMachine {
   [[nodiscard]] bool is_fenced(Index index) const;
   [[nodiscard]] const SavedReplies& saved_replies() const;
   void set_saved_reply_bytes(std::size_t bytes);
+  [[nodiscard]] const OldVersions& old_versions() const;
+  void set_old_version_bytes(std::size_t bytes);
   // Of the last entry, which must be a KV.ONCE. A duplicate has those of the original write.
   [[nodiscard]] const Deadlines& session_deadlines() const;
   // Calls `work`, which applies one entry that is not a KV.ONCE.
@@ -110,7 +113,8 @@ class StateMachine {
   // Returns the offset that the entry sets, or nullopt for any other kind of entry.
   [[nodiscard]] static std::optional<std::int64_t> decode_wall_offset_entry(BytesView payload);
 
-  // Runs a read against the current state. `now` only makes reported TTLs more accurate.
+  // Runs a read against the current state, unless it has a PastTag. `now` only makes reported TTLs
+  // more accurate.
   // Requires: `encoded_request` is not a write, and `scripts` is set if it runs Lua.
   [[nodiscard]] Reply read(BytesView encoded_request, WallMillis now = 0, const Limits& limits = {},
                            ScriptEngine* scripts = nullptr) const;

@@ -14,6 +14,8 @@
 
 namespace kvcluster::kv {
 
+class OldVersions;
+
 // The cost of writing or freeing a record, in bytes. The constant accounts for table accesses.
 [[nodiscard]] constexpr std::uint64_t record_cost(std::size_t value_bytes) {
   return 512 + value_bytes;
@@ -24,6 +26,8 @@ class HashedTable {
   HashedTable(MeteredTable& table, StateChecksum& hash) : table_(table), hash_(hash) {}
 
   [[nodiscard]] const MeteredTable& table() const { return table_; }
+  // Reports the records that later writes replace to `versions`, which must outlive those writes.
+  void set_old_versions(OldVersions* versions) { old_versions_ = versions; }
 
   void put(Space space, BytesView key, BytesView value);
   // Does nothing if the record is missing.
@@ -54,9 +58,11 @@ class HashedTable {
   // These two update the checksum, the sizes and the cost, but not the records.
   void count_added(Space space, BytesView key, BytesView value);
   void count_removed(Space space, BytesView key, BytesView value);
+  void keep_old_version(Space space, BytesView key, std::optional<BytesView> old);
 
   MeteredTable& table_;
   StateChecksum& hash_;
+  OldVersions* old_versions_ = nullptr;
   std::uint64_t write_cost_ = 0;
 };
 

@@ -88,6 +88,8 @@ class Keyspace {
   // Called after the table was replaced. `counts` comes from the saved metadata.
   void restore(const Counts& counts);
   [[nodiscard]] Counts counts() const;
+  // Reads the partitions of the databases from the table, and sets their key counts.
+  void load_databases(const KeyCounts& keys);
   // Called after a cluster setting changed.
   void reconfigure();
   // The feature level at which entries are applied. It is the newest one until a genesis sets it.

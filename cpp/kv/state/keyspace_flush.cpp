@@ -123,7 +123,12 @@ void Keyspace::reload_components() {
   garbage_.reload();
   anchors_.reload();
   pending_pops_.reload();
+  load_databases({});
+}
+
+void Keyspace::load_databases(const KeyCounts& keys) {
   databases_ = {};
+  databases_.keys = keys;
   if (const auto stored = named_records_.get(Space::kDatabase, kDatabasesRecord))
     databases_.decode(*stored);
 }

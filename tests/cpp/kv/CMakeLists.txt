@@ -36,6 +36,7 @@ kv_test(kv
     operation_levels_test.cpp
     overflow_test.cpp
     page_test.cpp
+    past_read_test.cpp
     proxied_writes_test.cpp
     commands/redelivery_test.cpp
     random_history_test.cpp
