@@ -142,6 +142,14 @@ namespace kvcluster {
   X(LateSavedReply, "a saved reply grants a lock that has expired")                           \
   X(HungUpStreamResumed, "a stream moves after its client has hung up")                       \
   X(PartialFramePassed, "a proxy passes on a part of a frame, and then moves")                \
+  /* slow voters */                                                                           \
+  X(SlowLeaderStays, "a leader stays although a majority finds it slow")                      \
+  X(OneVoterMovesLeader, "a leader transfers leadership if one voter finds it slow")          \
+  X(PriorityOfSlowVoter, "leadership returns to a slow voter with a higher priority")         \
+  X(DistantVoterIsSlow, "a voter's distance counts as a delay")                               \
+  X(BusyVoterIsSlow, "a voter's load does not excuse its delays")                             \
+  X(LeaderFleesLoad, "leadership moves on although the load has followed it")                 \
+  X(TimerIncludesOwnVote, "a candidate's timer runs while it syncs its own vote")             \
   /* eviction */                                                                              \
   X(FollowerReadsUnreported, "eviction ignores the reads on followers")                       \
   X(ChangedKeyEvicted, "a key is evicted although it was written after it had been sampled")  \

@@ -102,6 +102,7 @@ NodeStatus LocalNode::status() const {
   status.cluster_time = replica->state().cluster_time();
   status.sessions = replica->state().session_count();
   status.pending_requests = replica->pending_requests();
+  status.slowness = replica->slowness();
   return status;
 }
 

@@ -77,6 +77,7 @@ struct NodeStatus {
   WallMillis cluster_time = 0;
   std::uint64_t sessions = 0;
   std::size_t pending_requests = 0;
+  std::string slowness;  // see replica::Replica
 
   StorageStatus storage;
 

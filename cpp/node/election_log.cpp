@@ -90,7 +90,8 @@ Line describe(const raft::Trace& trace, const raft::Configuration& configuration
               fmt::format("caught up: node {} has all entries up to index {}", peer, trace.value)};
     case Kind::kTransferStarted:
       return {LogLevel::kInfo, "transfer_started",
-              fmt::format("transferring leadership to node {}", peer)};
+              fmt::format("transferring leadership to node {}{}{}", peer,
+                          *trace.detail == '\0' ? "" : ": ", trace.detail)};
     case Kind::kTransferAborted:
       return {LogLevel::kWarn, "transfer_aborted",
               fmt::format("leadership transfer to node {} aborted", peer)};

@@ -132,6 +132,13 @@ void Node::log_overridden_settings() {
                   {{"event", "settings_overridden"}});
 }
 
+void Node::log_slowness() {
+  const std::string slowness = replica()->slowness();
+  if (std::exchange(slowness_, slowness) == slowness) return;
+  if (!slowness.empty()) return ports_.log.warn(slowness, {{"event", "node_slow"}});
+  ports_.log.info("no majority finds this node slow any more", {{"event", "node_slow_ended"}});
+}
+
 Status Node::housekeeping(Instant now) {
   next_housekeeping_ = now + kHousekeepingInterval;
   ports_.peers.maintain(now);
@@ -149,6 +156,7 @@ Status Node::housekeeping(Instant now) {
   KV_TRY(log_->maintain());
   update_quota();
   if (!runner_) return {};
+  log_slowness();
   KV_TRY(advance_repair());
   // The partial state of a repair must not replace a complete dump.
   if (auto& dumps = checkpoints()->dumps(); dumps && phase() == Phase::kServing)

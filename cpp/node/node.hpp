@@ -114,6 +114,7 @@ class Node {
   // Measures the disk and passes the result to the log and the replica.
   void update_quota();
   void log_overridden_settings();
+  void log_slowness();
   [[nodiscard]] Status housekeeping(Instant now);
   void advance_shutdown();
   [[nodiscard]] bool needs_final_dump() const;
@@ -135,6 +136,7 @@ class Node {
 
   bool over_quota_ = false;  // as last logged
   std::string overrides_;    // as last logged
+  std::string slowness_;     // as last logged
   bool fence_recorded_ = false;
   bool stopped_ = false;
   std::optional<Error> failure_;

@@ -34,6 +34,9 @@ class Machine {
   [[nodiscard]] virtual std::size_t nodes_on_disk() const { return 1; }
   // Returns the number of major page faults of the event loop's thread since the last call.
   [[nodiscard]] virtual std::uint64_t take_page_faults() { return 0; }
+  // These two are totals: the event loop's processor time, and the traffic with all peers.
+  [[nodiscard]] virtual Duration processor_time() const { return {}; }
+  [[nodiscard]] virtual std::uint64_t peer_bytes() const { return 0; }
 
  protected:
   ~Machine() = default;

@@ -33,6 +33,10 @@ replica::Options connect_options(replica::Options options, storage::Store& store
     const std::uint64_t faults = machine.take_page_faults();
     return checkpoints->counters().checkpoint_index == Index{} ? 0 : faults;
   };
+  options.load = [&machine = ports.machine] {
+    return replica::Load{static_cast<std::uint64_t>(machine.processor_time().count()),
+                         machine.peer_bytes()};
+  };
   options.has_unread_replies = [&clients](std::uint64_t id) {
     return clients.has_unread_replies(id);
   };

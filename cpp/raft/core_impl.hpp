@@ -143,6 +143,7 @@ struct Core::Impl {
   std::variant<Follower, Candidate, Leader> state;
   NodeId leader;
   std::vector<KnownPeer> known_peers;
+  SlowNodes slow;
 
   // State that survives role changes.
   Instant last_heard;  // last contact with the current leader
@@ -210,6 +211,7 @@ struct Core::Impl {
   void on(SnapshotStored event);
   void on(TransferLeadership event);
   void on(StorageFull event);
+  void on(SlowNodes event) { slow = std::move(event); }
 
   void evict();
   // Discards checkpointed entries that need not be retained for followers.
@@ -248,6 +250,7 @@ struct Core::Impl {
   [[nodiscard]] const Configuration& configuration() const;
   [[nodiscard]] bool is_voter(NodeId id) const { return configuration().is_voter(id); }
   [[nodiscard]] std::uint32_t priority_of(NodeId id) const;
+  [[nodiscard]] bool is_slow(NodeId id) const { return std::ranges::count(slow.peers, id) > 0; }
   // Calls visit(id) for every voter except this node.
   template <typename Visit>
   void for_each_other_voter(Visit&& visit) const {
@@ -304,7 +307,7 @@ struct Core::Impl {
   [[nodiscard]] bool has_active_quorum() const;
   [[nodiscard]] bool is_blocked_by_failing_snapshot();
   void update_health(Progress& peer);
-  void start_transfer(NodeId to);
+  void start_transfer(NodeId to, const char* reason = "");
   void abort_transfer();
   // Sends TimeoutNow as soon as the target holds the whole log.
   void advance_transfer();
@@ -313,6 +316,8 @@ struct Core::Impl {
   [[nodiscard]] bool quorum_may_have_space() const;
   // Returns true if `peer` would be a better leader than this node.
   [[nodiscard]] bool is_preferred(const Progress& peer) const;
+  // Returns true if this leader is slow, and `peer` can take over without a wait.
+  [[nodiscard]] bool can_relieve(const Progress& peer) const;
   // Returns true if it is too soon for another automatic transfer. The previous target may have
   // been unable to keep leadership.
   [[nodiscard]] bool in_auto_transfer_backoff() const;

@@ -64,7 +64,7 @@ struct Trace {
     kSnapshotInstalled,  // value: snapshot index
     kFollowerCaughtUp,   // peer: the follower; value: match index
     kEntriesLost,        // peer: the follower; value: its previous match index
-    kTransferStarted,    // peer: the target
+    kTransferStarted,    // peer: the target; detail: the reason, if the leader is slow
     kTransferAborted,    // peer: the target
     kMembersChanging,    // peer: the promoted learner, if any; detail: the step
   };

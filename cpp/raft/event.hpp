@@ -135,9 +135,16 @@ struct StorageFull {
   std::uint64_t max_log_bytes = UINT64_MAX;
 };
 
+// The result of comparing the voters' delays. It replaces the previous one.
+struct SlowNodes {
+  std::vector<NodeId> peers;  // those that this node finds slow
+  // If this leader should transfer leadership, the voters that find it slow.
+  std::vector<NodeId> successors;
+};
+
 using Event =
     std::variant<Tick, Receive, Propose, Persisted, ReadRequest, AnnounceCommit, PeerConnected,
                  PeerAlive, PeerBusy, Resumed, PeerLost, Applied, Compact, SnapshotChunk,
-                 SnapshotUnavailable, SnapshotStored, TransferLeadership, StorageFull>;
+                 SnapshotUnavailable, SnapshotStored, TransferLeadership, StorageFull, SlowNodes>;
 
 }  // namespace kvcluster::raft

@@ -1,5 +1,5 @@
 // Becoming leader, check-quorum (dissertation, 6.2) and leadership transfer (3.10). Transfers also
-// start automatically, based on priority and free disk space.
+// start automatically, based on priority, free disk space and slowness.
 #include <algorithm>
 #include <tuple>
 #include <utility>
@@ -176,10 +176,19 @@ bool Core::Impl::is_preferred(const Progress& peer) const {
   if (!stays_voter(peer.id)) return false;
   if (!stays_voter(config.self)) return true;
   if (peer.storage_full) return false;
-  if (!storage_full) return priority_of(peer.id) > config.priority;
+  bool is_fast = !is_slow(peer.id);
+  if (mutated(Mutant::kPriorityOfSlowVoter)) is_fast = true;
+  if (!storage_full) return is_fast && priority_of(peer.id) > config.priority;
   // Do not transfer as soon as the disk is full. A checkpoint often frees enough space, and the
   // other disks may be about to fill too.
   return now - storage_full_since >= config.priority_transfer_delay && quorum_may_have_space();
+}
+
+// Writes stop until the target has the whole log, so it must not lag.
+bool Core::Impl::can_relieve(const Progress& peer) const {
+  if (mutated(Mutant::kSlowLeaderStays)) return false;
+  return std::ranges::count(slow.successors, peer.id) > 0 && stays_voter(peer.id) &&
+         recently_active(peer) && !peer.storage_full && peer.match_index >= commit_index;
 }
 
 void Core::Impl::on(StorageFull event) {
@@ -193,11 +202,13 @@ void Core::Impl::on(StorageFull event) {
 void Core::Impl::maybe_auto_transfer() {
   // A membership change waits for the transfer of an outgoing leader, which must not back off.
   if (!ready() || (stays_voter(config.self) && in_auto_transfer_backoff())) return;
+  const auto rank = [this](NodeId id) { return std::pair(!is_slow(id), priority_of(id)); };
   NodeId best = kNoNode;
   for (const Progress& peer : followers()) {
-    if (!is_preferred(peer)) continue;
-    if (!peer.healthy_since || now - *peer.healthy_since < config.priority_transfer_delay) continue;
-    if (best == kNoNode || priority_of(peer.id) > priority_of(best)) best = peer.id;
+    const bool is_stable =
+        peer.healthy_since && now - *peer.healthy_since >= config.priority_transfer_delay;
+    if (!(is_stable && is_preferred(peer)) && !can_relieve(peer)) continue;
+    if (best == kNoNode || rank(peer.id) > rank(best)) best = peer.id;
   }
   if (best == kNoNode) return;
   // Back off exponentially. A preferred node that can reach only this leader would otherwise win
@@ -207,7 +218,7 @@ void Core::Impl::maybe_auto_transfer() {
   auto_transfer_backoff = reset_backoff ? 2 * config.priority_transfer_delay
                                         : std::min(2 * auto_transfer_backoff, max_backoff);
   last_auto_transfer = now;
-  start_transfer(best);
+  start_transfer(best, slow.successors.empty() ? "" : "a majority finds this node slow");
 }
 
 NodeId Core::Impl::best_transfer_target() const {
@@ -218,7 +229,8 @@ NodeId Core::Impl::best_transfer_target() const {
       continue;
     }
     const auto rank = [this](const Progress& candidate) {
-      return std::tuple(!candidate.storage_full, candidate.match_index, priority_of(candidate.id));
+      return std::tuple(!candidate.storage_full, !is_slow(candidate.id), candidate.match_index,
+                        priority_of(candidate.id));
     };
     if (best == nullptr || rank(peer) > rank(*best)) best = &peer;
   }
@@ -236,11 +248,11 @@ void Core::Impl::on(TransferLeadership event) {
   start_transfer(target);
 }
 
-void Core::Impl::start_transfer(NodeId to) {
+void Core::Impl::start_transfer(NodeId to, const char* reason) {
   leader_state().transfer_to = to;
   leader_state().transfer_deadline = now + config.election_timeout_max;
   leader_state().timeout_now_sent = false;
-  trace(Trace::Kind::kTransferStarted, to);
+  trace(Trace::Kind::kTransferStarted, to, 0, reason);
   advance_transfer();
 }
 

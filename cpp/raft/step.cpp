@@ -105,7 +105,9 @@ void Core::Impl::on(Persisted event) {
       tracker.completed() >= candidate->self_vote_sequence) {
     candidate->self_vote_sequence = 0;
     // The requests leave only now, and the voters need as long for their own syncs.
-    election_deadline = now + election_timeout;
+    Instant deadline = now + election_timeout;
+    if (mutated(Mutant::kTimerIncludesOwnVote)) deadline = election_deadline;
+    election_deadline = deadline;
     count_vote(config.self, /*granted=*/true);
   } else if (role() == Role::kLeader) {
     advance_commit();

@@ -3,6 +3,7 @@ kv_layer(replica
     absence/redeliveries.cpp
     absence/member_absences.cpp
     absence/own_absence.cpp
+    absence/voter_probes.cpp
     apply/applier.cpp
     apply/apply_entry.cpp
     apply/divergence_check.cpp

@@ -13,6 +13,7 @@
 #include "kv/state/eviction_policy.hpp"
 #include "kv/subscriber_view.hpp"
 #include "raft/core.hpp"
+#include "replica/peer_message.hpp"
 
 namespace kvcluster::replica {
 
@@ -59,6 +60,7 @@ struct Options {
   std::function<bool()> apply_must_wait = [] { return false; };
   // Returns how often this thread has waited for a page of the checkpoint since the last call.
   std::function<std::uint64_t()> take_page_faults = [] { return std::uint64_t{0}; };
+  std::function<Load()> load = [] { return Load{}; };
   // If true, a follower serves reads and forwards writes (--follower-mode proxy). Otherwise both
   // complete with kNotLeader, except for kv::encode_applied_index().
   bool forward_to_leader = true;

@@ -204,6 +204,26 @@ struct ContactAck {
   friend bool operator==(const ContactAck&, const ContactAck&) = default;
 };
 
+// The totals of a process. A receiver compares them with those of the previous message.
+struct Load {
+  std::uint64_t processor_us = 0;  // of the event loop
+  std::uint64_t peer_bytes = 0;    // sent and received
+  friend bool operator==(const Load&, const Load&) = default;
+};
+
+// Measures the delay of a voter, from feature level 7 on. See absence/voter_probes.hpp.
+struct DelayProbe {
+  std::uint64_t round = 0;
+  friend bool operator==(const DelayProbe&, const DelayProbe&) = default;
+};
+
+struct DelayReply {
+  std::uint64_t round = 0;
+  Load load;
+  bool finds_slow = false;  // the sender finds the receiver slow
+  friend bool operator==(const DelayReply&, const DelayReply&) = default;
+};
+
 // Shares subscriptions and connections outside the log. See frontend/presence/presence.hpp.
 struct PresenceRequest {
   enum class Kind : std::uint8_t {
@@ -225,17 +245,22 @@ struct PresenceReply {
   friend bool operator==(const PresenceReply&, const PresenceReply&) = default;
 };
 
-using PeerMessage =
-    std::variant<raft::Message, Forward, ForwardReply, ReadIndexRequest, ReadIndexReply,
-                 ChecksumReport, ChecksumVerdict, GenesisOffer, ClockReport, JoinRequest, Busy,
-                 PresenceRequest, PresenceReply, ConnectionForward, UsageReport, TimeUsed,
-                 ExecutionReport, ContactReport, ContactAck, AwaitedForward>;
+using PeerMessage = std::variant<raft::Message, Forward, ForwardReply, ReadIndexRequest,
+                                 ReadIndexReply, ChecksumReport, ChecksumVerdict, GenesisOffer,
+                                 ClockReport, JoinRequest, Busy, PresenceRequest, PresenceReply,
+                                 ConnectionForward, UsageReport, TimeUsed, ExecutionReport,
+                                 ContactReport, ContactAck, AwaitedForward, DelayProbe, DelayReply>;
 
 // Returns nullptr unless the message is a forwarded write of any type.
 [[nodiscard]] inline const Forward* as_forward(const PeerMessage& message) {
   if (const auto* const forward = std::get_if<ConnectionForward>(&message)) return forward;
   if (const auto* const forward = std::get_if<AwaitedForward>(&message)) return forward;
   return std::get_if<Forward>(&message);
+}
+
+// These messages do not count as contact, because not all members and feature levels have them.
+[[nodiscard]] inline bool is_probing(const PeerMessage& message) {
+  return std::holds_alternative<DelayProbe>(message) || std::holds_alternative<DelayReply>(message);
 }
 
 struct Outgoing {

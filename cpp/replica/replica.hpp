@@ -125,6 +125,8 @@ class Replica {
   [[nodiscard]] std::optional<std::string> quota_error() const;
   // Identifies the leader, or explains why there is no leader or why writes are waiting.
   [[nodiscard]] Health diagnose(Instant now) const;
+  // If a majority finds this node slow, says who does and what follows. Otherwise it is empty.
+  [[nodiscard]] std::string slowness() const;
 
  private:
   struct Impl;

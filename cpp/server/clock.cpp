@@ -30,14 +30,17 @@ Result<T> random_value() {
   return value;
 }
 
+Duration read_clock(clockid_t clock) {
+  timespec now{};
+  ::clock_gettime(clock, &now);  // cannot fail on any supported kernel
+  return std::chrono::seconds(now.tv_sec) +
+         std::chrono::duration_cast<Duration>(std::chrono::nanoseconds(now.tv_nsec));
+}
+
 }  // namespace
 
-Instant monotonic_now() {
-  timespec now{};
-  ::clock_gettime(CLOCK_BOOTTIME, &now);  // cannot fail on any supported kernel
-  return Instant(std::chrono::seconds(now.tv_sec) +
-                 std::chrono::duration_cast<Duration>(std::chrono::nanoseconds(now.tv_nsec)));
-}
+Instant monotonic_now() { return Instant(read_clock(CLOCK_BOOTTIME)); }
+Duration thread_processor_time() { return read_clock(CLOCK_THREAD_CPUTIME_ID); }
 
 WallMillis wall_now() {
   const auto since_epoch = std::chrono::system_clock::now().time_since_epoch();

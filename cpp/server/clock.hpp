@@ -12,6 +12,8 @@ namespace kvcluster::server {
 // Reads CLOCK_BOOTTIME, which is monotonic and keeps running while the machine is suspended.
 [[nodiscard]] Instant monotonic_now();
 [[nodiscard]] WallMillis wall_now();
+// Returns the processor time that the calling thread has used.
+[[nodiscard]] Duration thread_processor_time();
 
 // Return random values from getrandom(). Errors: kIo.
 [[nodiscard]] Result<std::array<std::uint8_t, 16>> random_id();

@@ -87,6 +87,10 @@ class Driver final : public frontend::LocalNode, node::Machine, node::Observer {
   [[nodiscard]] Result<std::uint64_t> free_disk_bytes() const override;
   [[nodiscard]] std::size_t nodes_on_disk() const override { return nodes_on_disk_; }
   [[nodiscard]] std::uint64_t take_page_faults() override;
+  [[nodiscard]] Duration processor_time() const override;
+  [[nodiscard]] std::uint64_t peer_bytes() const override {
+    return flush_queue_.peer_traffic.in.bytes + flush_queue_.peer_traffic.out.bytes;
+  }
   void on_replica_start(const raft::Restored& restored) override;
   void on_trace(const std::vector<raft::Trace>& trace, const raft::Core& core) override;
   void on_iteration(const replica::Replica& replica) override;

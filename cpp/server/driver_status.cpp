@@ -71,6 +71,8 @@ Bytes Driver::random_bytes(std::size_t count) {
   return {random.begin(), random.end()};
 }
 
+Duration Driver::processor_time() const { return thread_processor_time(); }
+
 std::uint64_t Driver::take_page_faults() {
   const std::uint64_t before = std::exchange(page_faults_, major_page_faults());
   return page_faults_ - before + std::exchange(startup_page_faults_, 0);

@@ -77,6 +77,10 @@ auto layout(Is<replica::ContactReport> auto& m) {
 auto layout(Is<replica::ContactAck> auto& m) {
   return Layout(38, m.term, m.sequence, m.served_until);
 }
+auto layout(Is<replica::DelayProbe> auto& m) { return Layout(40, m.round); }
+auto layout(Is<replica::DelayReply> auto& m) {
+  return Layout(41, m.round, m.load.processor_us, m.load.peer_bytes, m.finds_slow);
+}
 auto layout(Is<replica::Busy> auto& m) { return Layout(23, m.elapsed_ms); }
 auto layout(Is<replica::PresenceRequest> auto& m) { return Layout(28, m.sequence, m.kind, m.body); }
 auto layout(Is<replica::PresenceReply> auto& m) {

@@ -74,6 +74,11 @@ std::optional<Problem> disk_stalled(const MetricSource& source) {
                              source.status.id.value(), kMaxStall.count())};
 }
 
+std::optional<Problem> node_slow(const MetricSource& source) {
+  if (source.status.slowness.empty()) return std::nullopt;
+  return Problem{source.status.slowness};
+}
+
 std::optional<Problem> checksums_differ(const MetricSource& source) {
   if (!source.status.hash_status.differs_from_leader) return std::nullopt;
   return Problem{fmt::format("Node {} and its leader have different data at the same log index.",
@@ -279,6 +284,8 @@ constexpr HealthCheck kHealthChecks[] = {
     {"member_down", CheckScope::kCluster, member_down, "Restart the node, or check its network."},
     {"peer_not_member", CheckScope::kNode, peer_not_member,
      "Start that node with an empty data directory and read its log, or remove it from peers."},
+    {"node_slow", CheckScope::kNode, node_slow,
+     "Look for packet loss, a CPU limit, swapping or other load on that host."},
     {"slow_requests", CheckScope::kNode, slow_requests,
      "Remove that cause. For more detail, run CONFIG SET latency-monitor-threshold 100, and later "
      "LATENCY DOCTOR on that node."},

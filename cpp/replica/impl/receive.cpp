@@ -68,7 +68,8 @@ Status Replica::receive(Instant now, NodeId from, PeerMessage message) {
   const Heard heard = std::holds_alternative<Busy>(message)            ? Heard::kBusy
                       : std::holds_alternative<ContactReport>(message) ? Heard::kLeading
                                                                        : Heard::kRunning;
-  if (!std::holds_alternative<PresenceRequest>(message)) self.on_heard(from, heard);
+  if (!std::holds_alternative<PresenceRequest>(message) && !is_probing(message))
+    self.on_heard(from, heard);
   if (auto* forward = std::get_if<Forward>(&message)) {
     self.on_forward(from, std::move(*forward), /*connection=*/0);
   } else if (const auto* write = std::get_if<ConnectionForward>(&message)) {
@@ -96,6 +97,10 @@ Status Replica::receive(Instant now, NodeId from, PeerMessage message) {
     self.update_has_leader();
   } else if (const auto* ack = std::get_if<ContactAck>(&message)) {
     self.absences.on_ack(from, *ack);
+  } else if (const auto* probe = std::get_if<DelayProbe>(&message)) {
+    self.probes.on_probe(from, *probe);
+  } else if (const auto* answer = std::get_if<DelayReply>(&message)) {
+    self.probes.on_reply(from, *answer);
   } else if (const auto* used = std::get_if<TimeUsed>(&message)) {
     self.timekeeper.on_time_used(*used);
   } else if (const auto* usage = std::get_if<UsageReport>(&message)) {

@@ -68,6 +68,7 @@ Output Replica::end_iteration(Instant now, WallMillis wall) {
   Impl& self = impl_->at(now);
   self.timekeeper.set_wall(wall);
   self.rehearser.begin_iteration();
+  if (auto slow = self.probes.advance()) self.step(*std::move(slow));
   const bool tick_due = self.core.next_deadline() <= now;
   if (tick_due) {
     self.step(raft::Tick{});
@@ -94,12 +95,12 @@ Output Replica::end_iteration(Instant now, WallMillis wall) {
   Output out = self.outbox.take();
   out.clock_jump = clock_jump;
   out.diverged = self.hash_check.status().diverged;
-  out.next_deadline =
-      std::min({self.core.next_deadline(), self.router.next_deadline(),
-                self.retries.next_deadline(), self.forwarded.next_deadline(),
-                self.proposer.next_deadline(), self.sequencer.next_deadline(),
-                self.read_index.next_deadline(), self.responder.next_deadline(is_applying),
-                self.timekeeper.next_purge(), self.rehearser.next_deadline()});
+  out.next_deadline = std::min(
+      {self.core.next_deadline(), self.router.next_deadline(), self.retries.next_deadline(),
+       self.forwarded.next_deadline(), self.proposer.next_deadline(),
+       self.sequencer.next_deadline(), self.read_index.next_deadline(),
+       self.responder.next_deadline(is_applying), self.timekeeper.next_purge(),
+       self.rehearser.next_deadline(), self.probes.next_deadline()});
   return out;
 }
 
@@ -137,6 +138,7 @@ void Replica::persisted(Instant now, std::uint64_t sequence) {
 void Replica::peer_connected(Instant now, const Hello& hello) {
   impl_->at(now).step(raft::PeerConnected{hello.from, hello.priority, hello.log_lost, hello.run_id,
                                           hello.log_end, hello.term});
+  impl_->probes.on_connected(hello);
   if (!impl_->context.is_leader()) return;
   impl_->hash_check.on_connected(hello.from);
   impl_->outbox.send(hello.from, impl_->timekeeper.report(impl_->core.term()));
@@ -240,6 +242,7 @@ const raft::Core& Replica::core() const { return impl_->core; }
 const kv::StateMachine& Replica::state() const { return impl_->state; }
 StateHashStatus Replica::state_hash_status() const { return impl_->hash_check.status(); }
 const ServiceState& Replica::service() const { return impl_->service; }
+std::string Replica::slowness() const { return impl_->probes.describe(); }
 bool Replica::is_leader() const { return impl_->core.ready(); }
 
 const ColdReads& Replica::cold_reads() const { return impl_->rehearser.counters(); }

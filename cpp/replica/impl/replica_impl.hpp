@@ -13,6 +13,7 @@
 #include "base/random.hpp"
 #include "replica/absence/member_absences.hpp"
 #include "replica/absence/redeliveries.hpp"
+#include "replica/absence/voter_probes.hpp"
 #include "replica/apply/applier.hpp"
 #include "replica/apply/apply_lag.hpp"
 #include "replica/apply/divergence_check.hpp"
@@ -209,6 +210,7 @@ struct Replica::Impl {
   OwnAbsence own_absence{context, timekeeper, forwarded};
   MemberAbsences absences{context, timekeeper, own_absence, router, proposer};
   Redeliveries redeliveries{context, timekeeper, absences};
+  VoterProbes probes{context};
   Responder responder{context, retries};
   Applier applier{context, sequencer, responder, forwarded, hash_check, timekeeper.purges()};
 

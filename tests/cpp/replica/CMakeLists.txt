@@ -21,6 +21,7 @@ kv_test(replica
     order_test.cpp
     sequencer_test.cpp
     service_state_test.cpp
+    slow_leader_test.cpp
     pending_writes_test.cpp
     pipelines_test.cpp
     purge_schedule_test.cpp

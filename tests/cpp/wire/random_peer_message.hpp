@@ -11,7 +11,7 @@
 
 namespace kvcluster::wire {
 
-inline constexpr std::uint64_t kMessageKinds = 26;
+inline constexpr std::uint64_t kMessageKinds = 28;
 
 class RandomPeerMessage {
  public:
@@ -86,6 +86,10 @@ class RandomPeerMessage {
             number() >> 12U, number() >> 12U, random_.chance(1, 2)};
       case 24:
         return replica::ContactAck{Term(number()), number(), number() >> 12U};
+      case 25:
+        return replica::DelayProbe{number()};
+      case 26:
+        return replica::DelayReply{number(), {number(), number()}, flag()};
       case 18:
         return replica::AwaitedForward{{{number(), slice(), Term(number())}, number()}};
       default:

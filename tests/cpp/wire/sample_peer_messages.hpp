@@ -77,6 +77,8 @@ inline std::map<std::string, replica::PeerMessage> sample_messages() {
       {"time-used", TimeUsed{300}},
       {"contact-report", ContactReport{Term(300), 400, Duration(500), 600, 700, true}},
       {"contact-ack", ContactAck{Term(300), 400, 500}},
+      {"delay-probe", DelayProbe{300}},
+      {"delay-reply", DelayReply{300, {400, 500}, true}},
       {"busy", Busy{300}},
       {"presence-heartbeat", PresenceRequest{300, Presence::kHeartbeat, data}},
       {"presence-reset", PresenceRequest{300, Presence::kReset, {}}},
