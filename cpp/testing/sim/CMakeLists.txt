@@ -2,7 +2,7 @@ kv_layer(sim
   SOURCES workload/requests.cpp checks/check_names.cpp workload/clients.cpp clones.cpp cluster.cpp cluster_core.cpp workload/evaluated_calls.cpp fault.cpp formation.cpp inject.cpp inject_leader.cpp
           checks/invariants.cpp checks/liveness.cpp checks/messages.cpp
           network.cpp network_dial.cpp host.cpp host_faults.cpp host_links.cpp host_ports.cpp checks/prediction.cpp profile.cpp
-          raft_trace.cpp replay_line.cpp scripted_cluster.cpp second_cluster.cpp fill_disks.cpp shrink.cpp workload/streams.cpp workload/typed_calls.cpp workers.cpp
+          raft_trace.cpp replay_line.cpp scripted_cluster.cpp second_cluster.cpp fill_disks.cpp shrink.cpp sick_nodes.cpp workload/streams.cpp workload/typed_calls.cpp workers.cpp
           checks/time_check.cpp workload/workload.cpp workload/workload_evaluated.cpp
           resp/client_stream.cpp resp/host_frontend.cpp resp/resp_client.cpp resp/workloads.cpp
           resp/eviction.cpp resp/listeners.cpp resp/locks.cpp resp/pipelines.cpp resp/queues.cpp resp/revocations.cpp

@@ -74,6 +74,14 @@ struct World {
       on_logged{};
 };
 
+// The faults between a host and all of its clients.
+struct ClientPath {
+  Duration latency{};
+  std::uint32_t loss_percent = 0;
+  // A firewall has forgotten the connections that are older, and drops their packets.
+  Instant flows_lost_at = Instant::min();
+};
+
 class Host final : public PeerHandler,
                    node::Machine,
                    node::Clients,
@@ -160,6 +168,10 @@ class Host final : public PeerHandler,
     world_.outages.set_paused(id_, paused, resumed_at_);
   }
   void resume_disk();  // call when a hung disk recovers
+  [[nodiscard]] ClientPath& client_path() { return client_path_; }
+  // Work takes no processor time in the simulator, unless it is added here.
+  void add_processor_time(Duration time) { processor_time_ += time; }
+  [[nodiscard]] Duration processor_time() const override { return processor_time_; }
 
   // --- Accessors ---
   [[nodiscard]] std::uint8_t id() const { return id_; }
@@ -392,6 +404,8 @@ class Host final : public PeerHandler,
   std::map<raft::EntryId, Prediction> predictions_;
   Instant wake_at_ = Instant::max();
   std::int64_t clock_skew_ms_ = 0;
+  ClientPath client_path_;
+  Duration processor_time_{};
 
   std::unique_ptr<storage::MemoryDisk> saved_disk_;
   std::pair<Term, NodeId> saved_vote_;

@@ -170,7 +170,7 @@ void Host::on_message(NodeId from, const replica::PeerMessage& message) {
   if (world_.on_delivered) world_.on_delivered(id_, message);
   frontend_->clients().presence().receive(from, message);
   const auto* const raft_message = std::get_if<raft::Message>(&message);
-  if (is_serving()) {
+  if (is_serving() && !replica::is_probing(message)) {
     world_.outages.on_heard(id_, replica().core().configuration(),
                             static_cast<std::uint8_t>(from.value()), world_.scheduler.now());
   }

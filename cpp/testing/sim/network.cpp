@@ -14,6 +14,7 @@ namespace {
 
 constexpr Duration kRetransmitDelay = std::chrono::milliseconds(40);
 constexpr std::size_t kMaxHeldFrames = 10'000;
+constexpr int kMaxPeerLosses = 2;  // net::PeerLink then replaces the connection
 
 Event connection_event(EventKind kind, std::uint8_t from, std::uint8_t to,
                        std::uint32_t generation) {
@@ -48,6 +49,14 @@ bool is_part_of_snapshot(const replica::PeerMessage& message) {
 }
 
 }  // namespace
+
+Duration retransmission_delay(Random& random, std::uint32_t percent, int max_losses) {
+  constexpr Duration kMinTimeout = std::chrono::milliseconds(200);
+  Duration delay{};
+  for (int i = 0; i < max_losses && percent > 0 && random.chance(percent, 100); ++i)
+    delay = 2 * delay + kMinTimeout;
+  return delay;
+}
 
 Network::Network(const Profile& profile, std::uint64_t seed, Scheduler& scheduler,
                  Coverage& coverage)
@@ -185,6 +194,9 @@ void Network::transmit(std::uint8_t from, std::uint8_t to, Frame frame, Delivery
   Event event = connection_event(EventKind::kFrame, from, to, link.generation);
   Instant arrival = scheduler_.now() + latency(from, to) + delay;
   if (delivery == Delivery::kRetransmitted) arrival += kRetransmitDelay;
+  // A frame behind a lost one travels with its retransmission.
+  if (link.last_arrival - arrival < profile_.latency_max)
+    arrival += retransmission_delay(random_, link.packet_loss_percent, kMaxPeerLosses);
   if (delivery != Delivery::kUnordered) {
     arrival = std::max(arrival, link.last_arrival);
     link.last_arrival = arrival;

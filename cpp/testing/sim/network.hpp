@@ -66,6 +66,10 @@ struct LinkQuality {
   std::uint64_t bytes_per_second = 0;  // 0: unlimited
 };
 
+// Returns for how long TCP delays a segment, and all later ones, if `percent` of the packets are
+// lost. Its timeout starts at 200 ms and doubles. At most `max_losses` occur in a row.
+[[nodiscard]] Duration retransmission_delay(Random& random, std::uint32_t percent, int max_losses);
+
 class Network {
  public:
   Network(const Profile& profile, std::uint64_t seed, Scheduler& scheduler, Coverage& coverage);
@@ -113,6 +117,10 @@ class Network {
   void set_quality(std::uint8_t from, std::uint8_t to, const LinkQuality& quality) {
     connection(from, to).quality = quality;
   }
+  // Unlike the other losses, this one keeps all messages and delays the whole connection.
+  void set_packet_loss(std::uint8_t from, std::uint8_t to, std::uint32_t percent) {
+    connection(from, to).packet_loss_percent = percent;
+  }
   void set_extra_loss(std::uint32_t permille) { extra_loss_permille_ = permille; }
   void corrupt_next(std::uint8_t from, std::uint8_t to) { connection(from, to).corrupt = true; }
   // Drops all in-flight and future frames on the node's current outbound connections.
@@ -147,6 +155,7 @@ class Network {
     bool healed = false;
     Duration extra_latency{};
     LinkQuality quality;
+    std::uint32_t packet_loss_percent = 0;
     Instant sent_until{};  // when a link with a bandwidth limit is free again
     std::uint64_t takeovers = 0;
     std::uint8_t drop_blocks = 0;  // number of active faults for each BlockMode

@@ -299,6 +299,19 @@ Profile generate_profile(std::uint64_t seed) {
   return profile;
 }
 
+Profile production_profile() {
+  using std::chrono::microseconds;
+  Profile profile;
+  profile.restarts_nodes = false;
+  profile.checkpoint_time = milliseconds(20);
+  profile.latency_min = microseconds(100);
+  profile.latency_max = microseconds(300);
+  profile.sync_min = microseconds(200);
+  profile.sync_max = microseconds(1000);
+  profile.progress_time = microseconds(1000);
+  return profile;
+}
+
 std::string describe(const Profile& profile) {
   const raft::Config& raft = profile.replica.raft;
   std::string kinds;

@@ -140,6 +140,8 @@ struct Profile {
 };
 
 [[nodiscard]] Profile generate_profile(std::uint64_t seed);
+// A fast network and SSDs, for nodes that take everything else from their settings.
+[[nodiscard]] Profile production_profile();
 
 // Returns a one-line description.
 [[nodiscard]] std::string describe(const Profile& profile);

@@ -5,21 +5,12 @@
 namespace kvcluster::sim {
 namespace {
 
-// A fast network and SSDs. The nodes take everything else from their settings.
 Profile scripted_profile(const std::vector<settings::NodeOptions>& members) {
-  using std::chrono::microseconds;
-  Profile profile;
+  Profile profile = production_profile();
   profile.nodes = ScriptedCluster::kMaxNodes;
   profile.initial_members = static_cast<std::uint8_t>(members.size());
-  profile.restarts_nodes = false;
   profile.initial_level = members.front().feature_levels().newest;
   profile.chunk_bytes = members.front().snapshot_chunk_bytes;
-  profile.checkpoint_time = std::chrono::milliseconds(20);
-  profile.latency_min = microseconds(100);
-  profile.latency_max = microseconds(300);
-  profile.sync_min = microseconds(200);
-  profile.sync_max = microseconds(1000);
-  profile.progress_time = microseconds(1000);
   return profile;
 }
 

@@ -98,6 +98,8 @@ std::string_view to_string(Check check) {
       return "quota";
     case Check::kEviction:
       return "eviction";
+    case Check::kSickNodes:
+      return "sick nodes";
     case Check::kAssertion:
       return "assertion";
   }

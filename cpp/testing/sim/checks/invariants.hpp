@@ -73,6 +73,7 @@ enum class Check : std::uint8_t {
   kUniqueProcess,      // only one process participates per member, even if it is cloned
   kQuota,              // full disks accept deletes, and then writes again
   kEviction,           // eviction keeps the data below the quota, and follows its policy
+  kSickNodes,          // a sick node costs a short pause, and a healthy cluster is left alone
   kAssertion,          // no internal assertion fails
 };
 [[nodiscard]] std::string_view to_string(Check check);

@@ -67,7 +67,20 @@ ClientStream::ClientStream(World& world, Host& host, Link link, Random random,
 }
 
 Duration ClientStream::latency() {
-  return world_.profile.latency_min + random_duration(random_, world_.profile.latency_min);
+  return host_.client_path().latency + world_.profile.latency_min +
+         random_duration(random_, world_.profile.latency_min);
+}
+
+bool ClientStream::is_blocked() const {
+  const ClientPath& path = host_.client_path();
+  if (path.loss_percent == 100 || established_at_ < path.flows_lost_at) return true;
+  return link_ == Link::kSharesFaults && !has_exited() && host_.is_cut_off();
+}
+
+Duration ClientStream::loss_delay() {
+  constexpr int kMaxLosses = 6;  // 12.6 s
+  if (is_blocked()) return {};
+  return retransmission_delay(random_, host_.client_path().loss_percent, kMaxLosses);
 }
 
 // --- from the client to the node ---
@@ -93,7 +106,10 @@ void ClientStream::hang_up() {
 
 void ClientStream::transmit(Segment segment, Duration delay) {
   segments_.push_back(std::move(segment));
-  last_arrival_ = std::max(last_arrival_, world_.scheduler.now() + delay + latency());
+  const Instant arrival = world_.scheduler.now() + delay + latency();
+  // A segment behind a lost one travels with its retransmission.
+  const bool is_behind = last_arrival_ - arrival > world_.profile.latency_min;
+  last_arrival_ = std::max(last_arrival_, is_behind ? arrival : arrival + loss_delay());
   world_.scheduler.call_at(last_arrival_, 0, [self = shared_from_this()] { self->arrive(); });
 }
 
@@ -226,7 +242,8 @@ void ClientStream::schedule_read() {
   if (std::exchange(read_scheduled_, true)) return;
   const Duration pause =
       is_slow_reader_ || is_blocked() ? std::chrono::milliseconds(40) : Duration{};
-  world_.scheduler.call_at(world_.scheduler.now() + latency() + random_duration(random_, pause), 0,
+  const Instant sent_at = world_.scheduler.now() + loss_delay();
+  world_.scheduler.call_at(sent_at + latency() + random_duration(random_, pause), 0,
                            [self = shared_from_this()] { self->read(); });
 }
 

@@ -81,9 +81,8 @@ class ClientStream final : public ClientEnd, public std::enable_shared_from_this
     Bytes data{};
   };
 
-  [[nodiscard]] bool is_blocked() const {
-    return link_ == Link::kSharesFaults && !has_exited() && host_.is_cut_off();
-  }
+  [[nodiscard]] bool is_blocked() const;
+  [[nodiscard]] Duration loss_delay();
   [[nodiscard]] bool has_hung_up() const { return hang_up_arrived_at_ != Instant::max(); }
   [[nodiscard]] Duration latency();
   void transmit(Segment segment, Duration delay);
