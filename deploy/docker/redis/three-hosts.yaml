@@ -22,8 +22,8 @@ services:
       KVSTORE_REQUIREPASS_FILE: /run/secrets/password
       REDISCLI_AUTH: ${REDIS_PASSWORD:?}
       # As in the Helm chart, the timeouts allow for the pauses of shared hosts.
-      KVSTORE_ELECTION_TIMEOUT_MS: 1s-2s
-      KVSTORE_HEARTBEAT_MS: 200ms
+      KVSTORE_ELECTION_TIMEOUT_MS: 500ms-1s
+      KVSTORE_HEARTBEAT_MS: 100ms
       KVSTORE_REQUEST_TIMEOUT_MS: 10s
     secrets: [password, peer-secret]
     volumes: ["data:/data"]

@@ -28,8 +28,9 @@ image:
 # Flags of `kvstore --help`, without the leading dashes. The timeouts allow for shared hosts.
 # YAML reads a number with a leading zero as octal, so put it in quotes.
 settings:
-  election-timeout-ms: 1s-2s
-  heartbeat-ms: 200ms
+  # With lease-reads, this value is replaced by 1s-2s. See docs/reference/protocol.md#lease-reads.
+  election-timeout-ms: 500ms-1s
+  heartbeat-ms: 100ms
   request-timeout-ms: 10s
   log-format: json
 

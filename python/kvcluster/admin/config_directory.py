@@ -41,7 +41,7 @@ _SECURITY_SETTINGS = {
     "tls-key-file": "node.key",
 }
 # The Helm chart's values. Unlike the defaults of kvstore, they tolerate pauses on shared hosts.
-_TIMEOUTS = {"election-timeout-ms": "1s-2s", "heartbeat-ms": "200ms"}
+_TIMEOUTS = {"election-timeout-ms": "500ms-1s", "heartbeat-ms": "100ms"}
 _NOT_INHERITED = re.compile(
     r"id|host|advertise.*|(.*-)?port|peers|join|replaces|bootstrap|primary|priority|data-dir"
 )

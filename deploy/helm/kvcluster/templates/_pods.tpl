@@ -87,7 +87,13 @@ securityContext:
 {{/* The arguments for `settings`. YAML has turned the words off, yes and no into booleans. */}}
 {{- define "kvcluster.settings" -}}
 {{- $words := dict "log-level=false" "log-level=off" "tls-auth-clients=true" "tls-auth-clients=yes" "tls-auth-clients=false" "tls-auth-clients=no" -}}
-{{- range $flag, $value := .Values.settings }}
+{{- $settings := deepCopy (.Values.settings | default dict) -}}
+{{- /* An upgrade must not shorten the timeout of version 0.8.0, on which a lease may depend. */ -}}
+{{- $hasLeases := or (get $settings "lease-reads") (contains "KVSTORE_LEASE_READS" (toJson .Values.extraEnv)) -}}
+{{- if and $hasLeases (eq (toString (get $settings "election-timeout-ms")) "500ms-1s") -}}
+{{- $_ := set $settings "election-timeout-ms" "1s-2s" -}}
+{{- end -}}
+{{- range $flag, $value := $settings }}
 {{- if not (kindIs "invalid" $value) }}
 {{- $setting := print $flag "=" (include "kvcluster.text" $value) }}
 {{- if eq $setting (print $flag "=") }}

@@ -91,6 +91,17 @@ def render_unquoted_values(release: Release) -> None:
     assert given == [word for _, words in sorted(settings.items()) for word in words]
 
 
+def render_election_timeout(release: Release) -> None:
+    for values, expected in {
+        "members=3": "500ms-1s",
+        "settings.lease-reads=false": "500ms-1s",
+        "settings.lease-reads=true": "1s-2s",
+        "extraEnv[0].name=KVSTORE_LEASE_READS,extraEnv[0].value=yes": "1s-2s",
+        "settings.lease-reads=true,settings.election-timeout-ms=500-1000": "500-1000",
+    }.items():
+        assert f'"--election-timeout-ms={expected}"' in release.render(values), values
+
+
 def render_storage_class(release: Release) -> None:
     both = "global.defaultStorageClass=a,global.storageClass=b"
     for values, expected in {

@@ -346,6 +346,7 @@ STEPS = (
     rendering.render_twice,
     rendering.render_conventional_values,
     rendering.render_unquoted_values,
+    rendering.render_election_timeout,
     rendering.render_storage_class,
     rendering.render_proxy,
     rendering.render_proxy_certificate,
