@@ -255,6 +255,18 @@ tests:
         eval_time: 4m
         exp_samples: []
 
+  - name: a node that stays slow fires, and a short spell does not
+    interval: 1m
+    input_series:
+      - series: kvcluster_warning{job="kvcluster", instance="a", name="node_slow"}
+        values: 0 1 1
+      - series: kvcluster_warning{job="kvcluster", instance="b", name="node_slow"}
+        values: 0 0 1
+    promql_expr_test:
+      - expr: sum by (instance) (ALERTS{alertname="KvclusterNodeSlow", alertstate="firing"})
+        eval_time: 2m
+        exp_samples: [{labels: '{instance="a"}', value: 1}]
+
   - name: an import has an hour to finish
     interval: 1m
     input_series:

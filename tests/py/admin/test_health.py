@@ -183,7 +183,7 @@ def test_every_warning_has_a_test_and_is_documented(
     names = set(re.findall(r'kvcluster_warning{name="(\w+)"}', fetch(cluster, "metrics")))
     others = {"certificate_expiring", "extra_passwords", "passwords_differ", "upgrade_unfinished"}
     others |= {"first_password", "no_peer_secret", "peer_not_member", "slow_requests"}
-    others |= {"cannot_commit", "checksums_differ", "disk_stalled", "disks_full"}
+    others |= {"cannot_commit", "checksums_differ", "disk_stalled", "disks_full", "node_slow"}
     assert names == {*CAUSES, *others}
     runbook = (repository / "docs/runbooks/monitoring.md").read_text()
     alerts = runbook.partition("\n## Alerts\n")[2].partition("\n## ")[0]
