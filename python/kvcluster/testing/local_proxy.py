@@ -17,6 +17,7 @@ from kvcluster.testing.cluster_proxy import ClusterProxy
 from kvcluster.testing.waiting import WAIT_SECONDS, wait_until
 
 _NODE_IN_USE = re.compile(r'^kvcluster_proxy_node_in_use\{node="(.+)"\} 1$', re.MULTILINE)
+_MOVES = re.compile(r"^kvcluster_proxy_moves_total (\d+)$", re.MULTILINE)
 _REPORTED_LINES = 20
 
 
@@ -69,6 +70,10 @@ class LocalProxy(ClusterProxy):
             logs=[self._log],
         )
         return self._ids[in_use[1]]
+
+    def moves(self) -> int:
+        """Returns how often the node in use has changed."""
+        return int(_MOVES.findall(self._metrics())[0])
 
     def report(self) -> str:
         """Returns the end of the log, under a title."""

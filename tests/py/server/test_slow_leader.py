@@ -8,6 +8,7 @@ from functools import partial
 from tests.harness.processes import in_background
 from tests.py.support.clusters import StartCluster
 from tests.py.support.health import fetch
+from tests.py.support.timing import wait_for_log
 
 
 def throttle(pid: int, stop: threading.Event) -> None:
@@ -22,13 +23,9 @@ def test_throttled_leader_gives_way_and_is_named(start_cluster: StartCluster) ->
     slow = cluster.wait_for_leader()
     first, second = sorted(cluster.followers())
     warning = f"Node {slow} is slow. Nodes {first}, {second} wait much longer for it"
-
-    def has_logged(text: str) -> bool:
-        return text in cluster.log(slow).read_text()
-
     with in_background(partial(throttle, cluster.pid(slow))):
-        cluster.wait_for(lambda: has_logged("a majority finds this node slow"), what="a transfer")
-        cluster.wait_for(lambda: has_logged(warning), what="the warning in the log")
+        wait_for_log(cluster, slow, "a majority finds this node slow")
+        wait_for_log(cluster, slow, warning)
         cluster.wait_for(lambda: warning in fetch(cluster, "", first), what="a peer's status page")
         assert 'kvcluster_warning{name="node_slow"} 1' in fetch(cluster, "metrics", slow)
         cluster.wait_for(lambda: cluster.leader() in (first, second), what="another leader")
