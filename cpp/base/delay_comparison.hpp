@@ -50,6 +50,8 @@ class DelayComparison {
   [[nodiscard]] bool is_late(Key node) const { return find(node).late[0]; }
   [[nodiscard]] bool is_stalled(Key node) const;
   [[nodiscard]] bool is_slow(Key node) const;
+  // Counts the last three seconds.
+  [[nodiscard]] std::size_t late_rounds(Key node) const { return find(node).late.count(); }
   [[nodiscard]] Duration delay(Key node) const { return find(node).last.delay; }
 
  private:

@@ -140,6 +140,10 @@ namespace kvcluster {
   X(ResumedPopUnconfirmed, "a pop that a stream has received stays with its old node")        \
   X(ReturnedPopReplied, "the reply of a pop stays saved after its element has returned")      \
   X(LateSavedReply, "a saved reply grants a lock that has expired")                           \
+  X(StalledNodeKept, "a proxy stays with a node that is stalled")                             \
+  X(SlowNodeKept, "a proxy stays with a node that is slow")                                   \
+  X(ProxyFleesLoad, "a proxy moves on although the load has followed it")                     \
+  X(SilentLinkKept, "a proxy dials no second link beside a silent one")                       \
   X(HungUpStreamResumed, "a stream moves after its client has hung up")                       \
   X(PartialFramePassed, "a proxy passes on a part of a frame, and then moves")                \
   /* slow voters */                                                                           \

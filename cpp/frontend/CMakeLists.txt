@@ -28,6 +28,7 @@ kv_layer(frontend
     clients/connected_client.cpp
     clients/connections_by_address.cpp
     clients/outage_handler.cpp
+    clients/probe_reporter.cpp
     clients/proxy_link.cpp
     clients/rdb_transfers.cpp
     clients/subscribers.cpp

@@ -108,6 +108,8 @@ class NodeView {
   [[nodiscard]] virtual NodeActivity activity() const = 0;
   // Makes system calls, so it is too slow to call for every command.
   [[nodiscard]] virtual ProcessUsage process_usage() const = 0;
+  // The processor time of the event loop. Makes one system call.
+  [[nodiscard]] virtual Duration processor_time() const { return {}; }
   // Returns bytes that are suitable for a password.
   [[nodiscard]] virtual Bytes random_bytes(std::size_t count) = 0;
   // Returns a human-readable explanation of why there is no leader or why writes are stalled.

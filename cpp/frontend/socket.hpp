@@ -53,8 +53,13 @@ class Socket {
   // Lets the client's kernel send what follows the input. Returns the round-trip time, or zero if
   // the connection never retransmits. Makes system calls.
   [[nodiscard]] virtual Duration acknowledge_input() { return {}; }
-  // Makes the kernel take only a little output that it cannot send yet.
-  virtual void shorten_send_queue() {}
+  // The connection no longer counts as a client, and its kernel takes only a little output that it
+  // cannot send yet.
+  virtual void become_link() {}
+  // Returns the error for all channels of a link that may only probe, or else "".
+  [[nodiscard]] virtual BytesView denial() const { return {}; }
+  // Sends the output without waiting for the end of the iteration, if the socket takes it.
+  virtual void send_now() { schedule_flush(); }
   // Discards further input, sends the output and then calls Clients::on_closed().
   virtual void close_after_flush() = 0;
   // Returns true if some received input was discarded, or has not been consumed yet.

@@ -36,7 +36,8 @@ void add_flags(CLI::App& app, ProxyFlags& flags) {
       ->capture_default_str();
   app.add_option_function<std::string>(
          "--http-port", [&flags](const std::string& ports) { flags.http_ports = ports; },
-         "HTTP port of all nodes, or of each node [default: a node's port plus 100]")
+         "Only for nodes of version 0.8.0: the HTTP port of all, or of each [default: a node's "
+         "port plus 100]")
       ->type_name("PORT,...");
   app.add_option("--max-connections", flags.max_connections,
                  "Most client connections. Further clients are refused")

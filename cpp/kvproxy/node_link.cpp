@@ -8,8 +8,8 @@
 #include <chrono>
 #include <utility>
 
+#include "kvproxy/clock.hpp"
 #include "net/tcp.hpp"
-#include "proxy/proxy.hpp"
 
 namespace kvcluster::kvproxy {
 
@@ -34,12 +34,17 @@ std::error_code configure_node_socket(tcp::socket& socket) {
   return net::configure_socket(socket) ? std::error_code() : asio::error::connection_reset;
 }
 
+proxy::Outcome outcome_of(const std::error_code& error) {
+  if (!error) return proxy::Outcome::kPassed;
+  return error == asio::error::connection_refused ? proxy::Outcome::kRefused
+                                                  : proxy::Outcome::kUnreachable;
+}
+
 void NodeLink::connect(const tcp::endpoint& node, const Source& source) {
   connect_from(source, side_.socket, node, [self = shared_from_this()](std::error_code error) {
-    if (self->is_closed_) return;
+    if (self->is_closed()) return;
     if (!error) error = configure_node_socket(self->side_.socket);
     if (error) return self->finish_connecting(error);
-    self->has_socket_ = true;
     net::shorten_send_queue(self->side_.socket);
     if (self->tls_ != nullptr) self->side_.start_tls(self->tls_->dial());
     self->watch();
@@ -47,54 +52,34 @@ void NodeLink::connect(const tcp::endpoint& node, const Source& source) {
 }
 
 void NodeLink::await_connection(OnConnected done) {
-  was_unused_ = false;
-  if (!is_connected_) return waiting_.push_back(std::move(done));
+  if (!has_connected()) return waiting_.push_back(std::move(done));
   asio::post(side_.socket.get_executor(), std::bind_front(std::move(done), std::error_code()));
 }
 
 void NodeLink::finish_connecting(const std::error_code& error) {
-  is_connected_ = !error;
-  if (error) close();
-  for (const OnConnected& done : std::exchange(waiting_, {})) done(error);
+  const std::vector<OnConnected> waiting = std::exchange(waiting_, {});
+  const Instant now = monotonic_now();
+  error ? on_closed(outcome_of(error), error.message(), now) : on_connected(now);
+  for (const OnConnected& done : waiting) done(error);
   schedule_flush();
 }
 
-// The kernel repeats a lost connection request less and less often.
-bool NodeLink::is_usable(Instant now) const {
-  return !is_closed_ && (has_socket_ || now - opened_at_ < proxy::kConnectTimeout);
-}
-
-void NodeLink::close_if_unused() {
-  if (std::exchange(was_unused_, size() == 0) && was_unused_) close();
-}
-
-void NodeLink::on_check(bool is_answered, Instant now) {
-  if (!is_answered) {
-    may_be_stalled_ = is_connected_;
-    echo_due_at_.reset();
-  } else if (std::exchange(may_be_stalled_, false)) {
-    probe();
-    echo_due_at_ = now + 2 * proxy::kCheckInterval;
-  } else if (echo_due_at_ && now >= *echo_due_at_) {
-    echo_due_at_.reset();
-    if (awaits_echo()) close();
+void NodeLink::reset_socket() {
+  if (tls_ != nullptr) tls_->on_tls_error(side_.tls_error(), monotonic_now());
+  side_.reset();
+  for (OnConnected& done : std::exchange(waiting_, {})) {
+    asio::post(side_.socket.get_executor(),
+               std::bind_front(std::move(done), make_error_code(asio::error::timed_out)));
   }
 }
 
-// A reset also discards what the kernel has not sent.
-void NodeLink::close() {
-  if (std::exchange(is_closed_, true)) return;
-  if (!side_.tls_error().empty()) tls_->verify_again();
-  side_.reset();
-  if (is_connected_) reset_channels(refusal_.text());
-}
-
 void NodeLink::flush() {
-  if (!is_connected_ || is_closed_) return;
+  if (!has_connected() || is_closed()) return;
   const auto self = shared_from_this();
   while (!side_.is_blocked()) {
     const Bytes batch = take_batch();
     if (batch.empty()) return;
+    on_sent(batch.size());
     side_.send(batch);
   }
   watch();
@@ -103,19 +88,20 @@ void NodeLink::flush() {
 void NodeLink::read() {
   do {
     const BytesView bytes = side_.receive();
-    if (side_.has_input_ended()) return close();
+    if (side_.has_input_ended())
+      return on_closed(proxy::Outcome::kRejected, "connection closed", monotonic_now());
     if (bytes.empty()) return;
-    if (refusal_.take(bytes) ? refusal_.is_complete() : !receive(bytes)) return close();
-  } while (side_.has_buffered_input());
+    on_input(bytes, monotonic_now());
+  } while (!is_closed() && side_.has_buffered_input());
 }
 
 void NodeLink::watch() {
-  if (!is_connected_ && !side_.is_handshaking())
+  if (!has_connected() && !is_closed() && !side_.is_handshaking())
     finish_connecting(side_.is_broken() ? asio::error::connection_reset : std::error_code());
   const auto await = [this](asio::socket_base::wait_type event, bool& is_waiting, auto action) {
-    if (is_closed_ || std::exchange(is_waiting, true)) return;
+    if (is_closed() || std::exchange(is_waiting, true)) return;
     side_.socket.async_wait(event, [self = shared_from_this(), &is_waiting, action](auto error) {
-      if (error || self->is_closed_) return;
+      if (error || self->is_closed()) return;
       is_waiting = false;
       action();
       self->watch();
@@ -127,7 +113,7 @@ void NodeLink::watch() {
       schedule_flush();
     });
   }
-  if (is_connected_) await(tcp::socket::wait_read, side_.awaits_input, [this] { read(); });
+  if (has_connected()) await(tcp::socket::wait_read, side_.awaits_input, [this] { read(); });
 }
 
 }  // namespace kvcluster::kvproxy

@@ -1,4 +1,4 @@
-// The proxy's end of a link (wire/link.hpp): the socket that its streams share.
+// The socket of a proxy::ProbedLink, which the streams of the proxy share.
 //
 // Thread-safety: use only on the io_context thread.
 #pragma once
@@ -6,26 +6,24 @@
 #include <asio/ip/tcp.hpp>
 #include <functional>
 #include <memory>
-#include <optional>
-#include <string>
 #include <system_error>
 #include <vector>
 
 #include "kvproxy/client_source.hpp"
-#include "kvproxy/node_checker.hpp"
 #include "kvproxy/node_tls.hpp"
 #include "kvproxy/relay_side.hpp"
 #include "net/flush_queue.hpp"
-#include "proxy/stream.hpp"
-#include "wire/link.hpp"
+#include "proxy/probed_link.hpp"
 
 namespace kvcluster::kvproxy {
 
 // Configures a connected socket, so that it notices a dead node.
 [[nodiscard]] std::error_code configure_node_socket(asio::ip::tcp::socket& socket);
+// Describes the end of an attempt to connect.
+[[nodiscard]] proxy::Outcome outcome_of(const std::error_code& error);
 
 // The handlers of its socket keep a link alive.
-class NodeLink final : public wire::Link,
+class NodeLink final : public proxy::ProbedLink,
                        public std::enable_shared_from_this<NodeLink>,
                        public net::Flushable {
  public:
@@ -38,34 +36,18 @@ class NodeLink final : public wire::Link,
   void connect(const asio::ip::tcp::endpoint& node, const Source& source);
   // Calls `done` later, once the link has connected or failed to.
   void await_connection(OnConnected done);
-  // Returns true if a new stream may join the link.
-  [[nodiscard]] bool is_usable(Instant now) const;
-  [[nodiscard]] bool is_closed() const { return is_closed_; }
-  // Must be called regularly. Closes a link that had no channel at two calls in a row.
-  void close_if_unused();
-  // Takes each check of its node. After packet loss, TCP may retransmit only many seconds later, so
-  // this closes a link that does not recover together with the checks.
-  void on_check(bool is_answered, Instant now);
 
  private:
   void on_output() override { schedule_flush(); }
+  void reset_socket() override;
   void flush() override;
   void finish_connecting(const std::error_code& error);
   void read();
-  void close();
   void watch();
 
   RelaySide side_;
   NodeTls* const tls_;
-  const Instant opened_at_ = monotonic_now();
   std::vector<OnConnected> waiting_;
-  proxy::Refusal refusal_;
-  std::optional<Instant> echo_due_at_;
-  bool may_be_stalled_ = false;
-  bool has_socket_ = false;  // TCP has connected
-  bool is_connected_ = false;
-  bool was_unused_ = false;
-  bool is_closed_ = false;
 };
 
 }  // namespace kvcluster::kvproxy

@@ -1,39 +1,42 @@
 // Finds out whether the proxy may end the TLS of one node's clients.
 //
-// The plaintext /readyz says how the node checks its clients. If the proxy can do the same, it
-// repeats the request with TLS. That verifies the node's name, shows that the node accepts the
-// proxy's certificate, and authenticates the answer.
+// The answers on the plaintext link say how the node checks its clients. If the proxy can do the
+// same, it keeps a TLS link too. That verifies the node's name, shows that the node accepts the
+// proxy's certificate, and authenticates the answers.
 //
-// Thread-safety: use only on the io_context thread. The io_context must not run after this object
-// has been destroyed.
+// Thread-safety: none.
 #pragma once
 
-#include <asio/io_context.hpp>
-#include <asio/ip/tcp.hpp>
-#include <asio/steady_timer.hpp>
-#include <cstdint>
-#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
+#include <utility>
 
+#include "base/endpoint.hpp"
 #include "kvproxy/proxy_tls.hpp"
-#include "kvproxy/relay_side.hpp"
-#include "proxy/node_chooser.hpp"
+#include "proxy/check_result.hpp"
 
 namespace kvcluster::kvproxy {
 
 class NodeTls {
  public:
-  NodeTls(asio::io_context& io, ProxyTls& tls, const proxy::NodeAddress& node)
-      : tls_(tls), node_(node.client), timer_(io) {}
+  NodeTls(ProxyTls& tls, Endpoint node) : tls_(tls), node_(std::move(node)) {}
 
-  // Takes a result of the plaintext `request` to `http`, and verifies the node if that is due. Then
-  // calls `done`, within proxy::kCheckTimeout. Requires: the previous call is done.
-  void on_readiness(const proxy::CheckResult& result, const asio::ip::tcp::endpoint& http,
-                    const std::string& request, std::function<void()> done);
-  void verify_again() { due_at_ = {}; }
+  // Takes a result in plaintext. Returns false if the proxy should wait for the verification, so
+  // that the node's first clients are protected too.
+  [[nodiscard]] bool on_result(const proxy::CheckResult& result, Instant now);
+  void on_tls_result(const proxy::CheckResult& result, Instant now);
+  // Ignores an empty error.
+  void on_tls_error(BytesView error, Instant now);
+  void verify_again() { retry_at_ = {}; }
+
   [[nodiscard]] bool offers_streams() const { return offers_streams_; }
+  [[nodiscard]] const std::string& client_check() const { return client_check_; }
+  // Returns true if the proxy should have a TLS link for client_check() now.
+  [[nodiscard]] bool needs_link(Instant now) const {
+    return offers_streams_ && now >= retry_at_ && tls_.obstacle(client_check_).empty();
+  }
+  [[nodiscard]] bool is_verified(Instant now) const { return now < verified_until_; }
 
   // Returns the check for a new client. Returns nullopt and logs the reason if its TLS must pass
   // through.
@@ -46,24 +49,14 @@ class NodeTls {
   }
 
  private:
-  void advance();
-  void conclude(const std::optional<proxy::CheckResult>& answer);
-
   ProxyTls& tls_;
   const Endpoint node_;
   std::string client_check_;
   bool offers_streams_ = false;
-  std::uint64_t run_id_ = 0;
   std::string refusal_;       // why TLS with the node has failed
   Instant verified_until_{};  // applies to client_check_
-  Instant due_at_{};
-
-  // The request with TLS.
-  std::optional<RelaySide> side_;
-  asio::steady_timer timer_;
-  Bytes response_;
-  std::function<void()> done_;
-  bool is_overdue_ = false;
+  Instant retry_at_{};
+  std::optional<Instant> unverified_since_;
 };
 
 }  // namespace kvcluster::kvproxy

@@ -9,6 +9,7 @@
 
 #include "base/integer.hpp"
 #include "net/ip_address.hpp"
+#include "proxy/check_result.hpp"
 
 namespace kvcluster::kvproxy {
 namespace {
@@ -67,7 +68,7 @@ Result<Endpoint> parse_local_address(const std::string& text, std::uint16_t defa
   return parse_address(parse_integer(text) ? "127.0.0.1:" + text : text, default_port);
 }
 
-Result<std::vector<proxy::NodeAddress>> parse_nodes(const ProxyFlags& flags) {
+Result<std::vector<NodeOptions>> parse_nodes(const ProxyFlags& flags) {
   if (flags.nodes.empty())
     return invalid_flag("the nodes are missing. Example: --nodes 10.0.0.1,10.0.0.2,10.0.0.3");
   if (flags.nodes.contains("://"))  // The message omits the URL, which may contain a password.
@@ -75,29 +76,28 @@ Result<std::vector<proxy::NodeAddress>> parse_nodes(const ProxyFlags& flags) {
   const std::vector<std::string> items = split_list(flags.nodes);
   std::vector<std::string> http_ports = split_list(flags.http_ports.value_or(""));
   if (http_ports.size() == 1) http_ports.resize(items.size(), std::string(http_ports.front()));
-  std::vector<proxy::NodeAddress> nodes;
+  std::vector<NodeOptions> nodes;
   for (const std::string& item : items) {
     const auto client = parse_address(item, kNodePort);
     if (!client) return std::unexpected(client.error());
-    const std::string usual_port = std::to_string(client->port + kHttpPortOffset);
-    const auto http_port =
-        http_ports.size() != items.size()
-            ? std::nullopt
-            : parse_port(flags.http_ports ? http_ports[nodes.size()] : usual_port);
-    if (!http_port) {
+    std::optional http_port = parse_port(std::to_string(client->port + kHttpPortOffset));
+    if (flags.http_ports) {
+      http_port =
+          http_ports.size() == items.size() ? parse_port(http_ports[nodes.size()]) : std::nullopt;
+    }
+    if (flags.http_ports && !http_port) {
       return invalid_flag(fmt::format(
           "invalid HTTP ports {}. Give --http-port one port of 1 to 65535, or one for each of the "
           "{} nodes",
-          proxy::printable_line(flags.http_ports.value_or(usual_port)), items.size()));
+          proxy::printable_line(*flags.http_ports), items.size()));
     }
-    const proxy::NodeAddress node{*client, *http_port};
-    for (const proxy::NodeAddress& other : nodes) {
-      if (other.http() == node.http())
-        return invalid_flag("two nodes have the same HTTP address. Check --nodes and --http-port");
-      if (other.client == node.client)
+    for (const NodeOptions& other : nodes) {
+      if (other.client == *client)
         return invalid_flag("two nodes have the same address. Check --nodes");
+      if (other.client.host == client->host && other.http_port == http_port)
+        return invalid_flag("two nodes have the same HTTP address. Check --nodes and --http-port");
     }
-    nodes.push_back(node);
+    nodes.push_back({*client, http_port.value_or(0)});
   }
   return nodes;
 }

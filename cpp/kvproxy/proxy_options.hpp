@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstddef>
+#include <cstdint>
 #include <optional>
 #include <string>
 #include <vector>
@@ -9,7 +10,6 @@
 #include "base/endpoint.hpp"
 #include "base/result.hpp"
 #include "net/certificate_tls.hpp"
-#include "proxy/node_chooser.hpp"
 
 namespace kvcluster::kvproxy {
 
@@ -24,8 +24,13 @@ struct ProxyFlags {
   net::CertificateFiles tls;
 };
 
+struct NodeOptions {
+  Endpoint client;
+  std::uint16_t http_port = 0;  // only for ReadyzCheck
+};
+
 struct ProxyOptions {
-  std::vector<proxy::NodeAddress> nodes;
+  std::vector<NodeOptions> nodes;
   Endpoint listen;
   std::size_t max_connections = 0;
   std::optional<Endpoint> status;

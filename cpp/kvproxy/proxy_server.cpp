@@ -35,13 +35,19 @@ Bytes random_id() {
   return id;
 }
 
+std::vector<Endpoint> client_addresses(const std::vector<NodeOptions>& nodes) {
+  std::vector<Endpoint> addresses(nodes.size());
+  std::ranges::transform(nodes, addresses.begin(), &NodeOptions::client);
+  return addresses;
+}
+
 // Raises the limit on open files, and returns the number of connections that it allows.
 std::size_t fit_file_limit(const ProxyOptions& options) {
   rlimit limit{};
   if (::getrlimit(RLIMIT_NOFILE, &limit) != 0) return options.max_connections;
   const rlimit raised{limit.rlim_max, limit.rlim_max};
   if (::setrlimit(RLIMIT_NOFILE, &raised) == 0) limit = raised;
-  // The status server needs 128 free descriptors and its own. Each node has checks and a lookup.
+  // The status server needs 128 free descriptors and its own. Each node has links and a lookup.
   const std::size_t reserved = 200 + 4 * options.nodes.size();
   const std::size_t needed = 2 * options.max_connections + reserved;
   if (limit.rlim_cur >= needed) return options.max_connections;
@@ -64,7 +70,17 @@ std::unexpected<Error> listen_failure(Error error, std::string_view flag) {
 ProxyServer::ProxyServer(ProxyOptions options, ProxyTls& tls)
     : options_(std::move(options)),
       tls_(tls),
-      proxy_({random_id(), options_.nodes}, *this, monotonic_now()) {}
+      proxy_({random_id(), client_addresses(options_.nodes)}, *this, monotonic_now()) {}
+
+ProxyServer::Node::Node(ProxyServer& server, NodeIndex index, const NodeOptions& options)
+    : address(server.io_, options.client,
+              [&server, index] { server.prober_.close_unused_links(index); }),
+      tls(server.tls_, options.client),
+      readyz(server.io_, {options.client.host, options.http_port}, tls,
+             [&server, index](const proxy::CheckResult& result, bool is_news) {
+               if (is_news) server.prober_.probe_again(index);
+               if (server.prober_.rejects_probes(index)) server.on_node_result(index, result);
+             }) {}
 
 Status ProxyServer::run() {
   // Process 1 of a container ignores a signal that has no handler.
@@ -77,24 +93,12 @@ Status ProxyServer::run() {
   });
   counts_.limit = fit_file_limit(options_);
   KV_TRY(listen());
-  for (NodeIndex node = 0; node < chooser_.size(); ++node) {
-    checkers_.emplace_back(
-        io_, options_.nodes[node], tls_,
-        [this, node](proxy::CheckResult result) {
-          const bool is_answered = result.outcome <= proxy::Outcome::kNotReady;
-          for (const SharedLink& each : std::vector(links_)) {  // A move changes the list.
-            if (each.node == node) each.link->on_check(is_answered, monotonic_now());
-          }
-          proxy_.on_readiness(node, std::move(result), monotonic_now());
-          accept();
-        },
-        [this, node](proxy::CheckResult result) {
-          proxy_.on_client_port(node, std::move(result), monotonic_now());
-          accept();
-        });
-  }
+  for (const NodeOptions& node : options_.nodes) nodes_.emplace_back(*this, nodes_.size(), node);
   const auto watcher = tls_.watch(io_, [this] {
-    for (NodeChecker& checker : checkers_) checker.tls().verify_again();
+    for (NodeIndex node = 0; node < nodes_.size(); ++node) {
+      nodes_[node].tls.verify_again();
+      prober_.close_unused_links(node);
+    }
   });
   tick();
   while (io_.run_one() > 0) {
@@ -109,7 +113,7 @@ void ProxyServer::stop() {
   if (proxy_.is_stopping()) return;
   log_line("stopping");
   proxy_.stop(monotonic_now());
-  for (const SharedLink& each : links_) each.link->announce_stop();
+  prober_.announce_stop();
 }
 
 void ProxyServer::wake_soon() {
@@ -157,20 +161,24 @@ Status ProxyServer::listen() {
 }
 
 void ProxyServer::tick() {
-  for (NodeChecker& checker : checkers_) checker.tick();
   const Instant now = monotonic_now();
-  proxy_.tick(now);
+  for (NodeIndex index = 0; index < nodes_.size(); ++index) {
+    Node& node = nodes_[index];
+    if (const auto error = node.address.tick(now))
+      on_node_result(index, {proxy::Outcome::kUnresolved, *error, now});
+    if (prober_.rejects_probes(index)) node.readyz.poll(node.address.endpoint().address());
+  }
+  const proxy::Measurements round = prober_.tick(now);
+  proxy_.tick(round, monotonic_now());
   const bool is_unused = relays_.empty() && now - last_close_at_ >= kLingerIdleTime;
   if (lingers_until_ && (is_unused || now >= *lingers_until_)) stop();
   remove_closed_relays();
-  for (const SharedLink& each : links_) each.link->close_if_unused();
-  std::erase_if(links_, [](const SharedLink& each) { return each.link->is_closed(); });
   accept();
-  tick_timer_.expires_after(proxy::kCheckInterval);
+  tick_timer_.expires_after(kProbeInterval);
   tick_timer_.async_wait([this](const std::error_code&) { tick(); });
 }
 
-// Clients wait in the listen queue until the first checks have ended. After an error, such as a
+// Clients wait in the listen queue until the first probes have ended. After an error, such as a
 // lack of descriptors, they wait until the next tick.
 void ProxyServer::accept() {
   if (!chooser_.has_started() || !listener_->acceptor.is_open() ||
@@ -204,27 +212,41 @@ void ProxyServer::admit(asio::ip::tcp::socket client) {
 }
 
 void ProxyServer::connect(proxy::ClientId client, NodeIndex node) {
-  relays_.at(client)->connect(checkers_[node].client_endpoint(), checkers_[node].tls(),
-                              std::bind_front(&ProxyServer::find_link, this, node));
-  if (!proxy_.is_stopping()) return;
-  for (const SharedLink& each : links_) each.link->announce_stop();  // A link may be new.
+  const auto find_link = [this, node](const auto& client_check, const Source& source) {
+    const proxy::Route route{node, client_check, source ? source->to_string() : ""};
+    return std::static_pointer_cast<NodeLink>(
+        prober_.link_for(route, proxy_.epoch(), monotonic_now()));
+  };
+  relays_.at(client)->connect(nodes_[node].address.endpoint(), nodes_[node].tls, find_link);
+  if (proxy_.is_stopping()) prober_.announce_stop();  // A link may be new.
 }
 
-std::shared_ptr<NodeLink> ProxyServer::find_link(NodeIndex node,
-                                                 const std::optional<std::string>& client_check,
-                                                 const Source& source) {
-  const Instant now = monotonic_now();
-  for (const SharedLink& each : links_) {
-    if (each.epoch == proxy_.epoch() && each.client_check == client_check &&
-        each.source == source && each.link->is_usable(now))
-      return each.link;
-  }
-  NodeChecker& checker = checkers_[node];
+std::shared_ptr<proxy::ProbedLink> ProxyServer::dial(const proxy::Route& route) {
+  Node& node = nodes_[route.node];
+  if (!node.address.is_known()) return nullptr;
   auto link =
-      std::make_shared<NodeLink>(io_, flush_queue_, client_check ? &checker.tls() : nullptr);
-  link->connect(checker.client_endpoint(), source);
-  links_.push_back({node, proxy_.epoch(), client_check, source, link});
+      std::make_shared<NodeLink>(io_, flush_queue_, route.client_check ? &node.tls : nullptr);
+  link->connect(node.address.endpoint(),
+                route.source.empty() ? Source() : asio::ip::make_address(route.source));
   return link;
+}
+
+void ProxyServer::on_result(const proxy::Route& route, const proxy::CheckResult& result) {
+  Node& node = nodes_[route.node];
+  const Instant now = monotonic_now();
+  if (route.client_check == node.tls.client_check()) node.tls.on_tls_result(result, now);
+  if (!route.is_main()) return;
+  if (prober_.rejects_probes(route.node))
+    return node.readyz.poll(node.address.endpoint().address());
+  on_node_result(route.node, result);
+  if (result.has_answer() && node.tls.needs_link(now))
+    prober_.link_for({route.node, node.tls.client_check()}, proxy_.epoch(), now);
+}
+
+void ProxyServer::on_node_result(NodeIndex node, const proxy::CheckResult& result) {
+  if (!nodes_[node].tls.on_result(result, monotonic_now())) return;
+  proxy_.on_result(node, result, monotonic_now());
+  accept();
 }
 
 void ProxyServer::close(proxy::ClientId client) {

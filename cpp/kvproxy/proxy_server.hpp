@@ -1,4 +1,4 @@
-// The running proxy. It accepts clients, checks the nodes, gives proxy::Proxy its sockets, and
+// The running proxy. It accepts clients, gives proxy::Proxy and proxy::Prober their sockets, and
 // serves the status pages.
 //
 // Thread-safety: one thread runs everything except the lookups of names.
@@ -16,19 +16,21 @@
 
 #include "base/result.hpp"
 #include "kvproxy/log_line.hpp"
-#include "kvproxy/node_checker.hpp"
+#include "kvproxy/node_address.hpp"
 #include "kvproxy/proxy_options.hpp"
 #include "kvproxy/proxy_tls.hpp"
+#include "kvproxy/readyz_check.hpp"
 #include "kvproxy/relay.hpp"
 #include "net/flush_queue.hpp"
 #include "net/http_server.hpp"
 #include "net/listening_socket.hpp"
+#include "proxy/prober.hpp"
 #include "proxy/proxy.hpp"
 #include "proxy/status_pages.hpp"
 
 namespace kvcluster::kvproxy {
 
-class ProxyServer final : private proxy::Ports {
+class ProxyServer final : private proxy::Ports, private proxy::Prober::Ports {
  public:
   // Requires: `tls` is open, and outlives this object.
   ProxyServer(ProxyOptions options, ProxyTls& tls);
@@ -38,13 +40,12 @@ class ProxyServer final : private proxy::Ports {
   [[nodiscard]] Status run();
 
  private:
-  // A new epoch gets new links, because an old one may be delayed by the fault that ended it.
-  struct SharedLink {
-    proxy::NodeIndex node = 0;
-    std::uint64_t epoch = 0;
-    std::optional<std::string> client_check;
-    Source source;
-    std::shared_ptr<NodeLink> link;
+  struct Node {
+    Node(ProxyServer& server, proxy::NodeIndex index, const NodeOptions& options);
+
+    NodeAddress address;
+    NodeTls tls;
+    ReadyzCheck readyz;
   };
 
   [[nodiscard]] Status listen();
@@ -55,9 +56,7 @@ class ProxyServer final : private proxy::Ports {
   void accept();
   void admit(asio::ip::tcp::socket client);
   void remove_closed_relays();
-  [[nodiscard]] std::shared_ptr<NodeLink> find_link(proxy::NodeIndex node,
-                                                    const std::optional<std::string>& client_check,
-                                                    const Source& source);
+  void on_node_result(proxy::NodeIndex node, const proxy::CheckResult& result);
   [[nodiscard]] net::HttpResponse serve_status(BytesView path);
 
   void connect(proxy::ClientId client, proxy::NodeIndex node) override;
@@ -71,10 +70,11 @@ class ProxyServer final : private proxy::Ports {
   }
   void close(proxy::ClientId client) override;
   bool has_hung_up(proxy::ClientId client) override { return relays_.at(client)->has_hung_up(); }
-  void check(proxy::NodeIndex node) override { checkers_[node].check_again(); }
   void wake_soon() override;
   [[nodiscard]] std::size_t unsent_bytes() const override { return *unsent_bytes_; }
   void log(std::string_view line) override { log_line(line); }
+  std::shared_ptr<proxy::ProbedLink> dial(const proxy::Route& route) override;
+  void on_result(const proxy::Route& route, const proxy::CheckResult& result) override;
 
   ProxyOptions options_;
   ProxyTls& tls_;
@@ -85,10 +85,10 @@ class ProxyServer final : private proxy::Ports {
   const MemoryShare::Total unsent_bytes_ = std::make_shared<std::size_t>();
   proxy::Proxy proxy_;
   const proxy::NodeChooser& chooser_ = proxy_.chooser();
-  std::deque<NodeChecker> checkers_;
+  std::deque<Node> nodes_;
   std::optional<net::ListeningSocket> listener_;
   std::unique_ptr<net::HttpServer> status_server_;
-  std::vector<SharedLink> links_;
+  proxy::Prober prober_{options_.nodes.size(), *this};
   std::unordered_map<proxy::ClientId, std::shared_ptr<Relay>> relays_;
   std::vector<std::shared_ptr<Relay>> closing_;
   proxy::ConnectionCounts counts_;

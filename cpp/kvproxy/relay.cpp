@@ -5,7 +5,7 @@
 #include <functional>
 #include <utility>
 
-#include "kvproxy/node_checker.hpp"
+#include "kvproxy/clock.hpp"
 #include "net/tcp.hpp"
 
 namespace kvcluster::kvproxy {
@@ -180,12 +180,9 @@ void Relay::on_connected(const std::error_code& connect_error) {
                                   monotonic_now());
   }
   is_connected_ = !error && status && (node_ || channel_);
-  proxy::CheckResult result{.detail = error.message(), .started_at = monotonic_now()};
-  if (!is_connected_) {
-    result.outcome = error == asio::error::connection_refused ? proxy::Outcome::kRefused
-                                                              : proxy::Outcome::kUnreachable;
-  }
-  proxy_.on_connected(id_, std::move(result), monotonic_now());
+  const proxy::Outcome outcome =
+      is_connected_ || error ? outcome_of(error) : proxy::Outcome::kUnreachable;
+  proxy_.on_connected(id_, {outcome, error.message(), monotonic_now()}, monotonic_now());
   if (client_.is_broken()) pass_on_reset();
   watch();
 }

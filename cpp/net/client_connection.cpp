@@ -134,8 +134,7 @@ void ClientConnection::discard_input() {
   read();
 }
 
-void ClientConnection::flush() {
-  if (closed_) return;
+void ClientConnection::write_output() {
   wire::OutputBuffer::Scratch scratch;
   if (output_.is_closed()) output_.close();
   while (!write_pending_ && output_.size() > 0) {
@@ -153,6 +152,11 @@ void ClientConnection::flush() {
     flush_queue().client_traffic.out.add(written);
     active_ = true;
   }
+}
+
+void ClientConnection::flush() {
+  if (closed_) return;
+  write_output();
   update_memory_usage();
   if (output_.size() > 0) return;
   if (closing_) return linger();

@@ -96,6 +96,10 @@ class ClientConnection final : public Flushable,
   [[nodiscard]] Duration acknowledge_now() const;
   // See net::shorten_send_queue().
   void shorten_send_queue() const;
+  // The connection no longer counts toward the limit of its listener.
+  void release_permit() { permit_ = ConnectionPermit(); }
+  // Writes as much output as the socket takes now, without invoking any callback.
+  void write_output();
 
   // Returns the memory usage that is charged to ClientOptions::memory_total. Shared output counts
   // in full here, but only once in the total.

@@ -17,6 +17,7 @@
 #include "net/ip_address.hpp"
 #include "net/listening_socket.hpp"
 #include "net/tcp.hpp"
+#include "wire/link.hpp"
 #include "wire/peer_hello.hpp"
 #include "wire/resp_encoder.hpp"
 
@@ -28,6 +29,8 @@ using Clock = asio::steady_timer::clock_type;
 
 constexpr int kMaxAcceptsPerIteration = 64;  // avoids starving other handlers
 constexpr auto kAcceptPause = std::chrono::milliseconds(100);
+constexpr BytesView kTlsRequired =
+    "ERR this node requires TLS; use redis-cli --tls, rediss:// or kv_client --tls";
 
 struct Acceptor {
   ListeningSocket socket;
@@ -39,6 +42,8 @@ struct Acceptor {
 struct PendingConnection {
   PendingConnection(tcp::socket accepted, const Acceptor& source, Duration timeout)
       : stream(std::move(accepted)), acceptor(source), expires_at(accepted_at + timeout) {}
+  [[nodiscard]] bool lacks_tls() const { return acceptor.requires_tls && !stream.in_tls(); }
+
   Stream stream;
   const Acceptor& acceptor;
   std::string remote;
@@ -285,17 +290,15 @@ void Listener::Impl::begin_client_tls(const std::shared_ptr<PendingConnection>& 
 }
 
 void Listener::Impl::admit_client(const std::shared_ptr<PendingConnection>& pending) {
-  if (pending->acceptor.requires_tls && !pending->stream.in_tls()) {
-    return refuse(
-        pending,
-        "-ERR this node requires TLS; use redis-cli --tls, rediss:// or kv_client --tls\r\n");
-  }
+  const bool is_link =
+      pending->size > 0 && pending->bytes[0] == static_cast<char>(wire::LinkMessage::kOpen);
+  if (pending->lacks_tls() && !is_link) return refuse(pending, "-" + Bytes(kTlsRequired) + "\r\n");
   if (handlers.denial_for && !pending->acceptor.socket.is_unix()) {
     const BytesView denial = handlers.denial_for(pending->remote);
     if (!denial.empty()) return refuse(pending, "-" + Bytes(denial) + "\r\n");
   }
-  const bool has_room = *clients < options.max_clients && !pending->peer_only &&
-                        !(handlers.is_full && handlers.is_full());
+  const bool is_full = *clients >= options.max_clients || (handlers.is_full && handlers.is_full());
+  const bool has_room = (is_link || !is_full) && !pending->peer_only;
   const auto try_evict = [&] { return handlers.evict_for && handlers.evict_for(pending->remote); };
   if (handlers.client && (has_room || try_evict())) {
     return dispatch(pending, handlers.client, clients);
@@ -342,11 +345,13 @@ void Listener::Impl::admit_peer(const std::shared_ptr<PendingConnection>& pendin
 void Listener::Impl::dispatch(const std::shared_ptr<PendingConnection>& pending,
                               const std::function<void(Incoming)>& callback,
                               const std::shared_ptr<std::size_t>& open) {
+  const BytesView denial = pending->lacks_tls() ? kTlsRequired : BytesView();
   Incoming incoming{std::move(pending->stream),
                     Bytes(pending->bytes.data(), pending->size),
                     ConnectionPermit(open),
                     pending->remote,
-                    {}};
+                    {},
+                    denial};
   incoming.local = pending->acceptor.socket.is_unix() ? pending->remote
                                                       : local_address(incoming.stream.socket());
   remove_pending(pending);

@@ -6,6 +6,9 @@
 // descriptors are reserved for the rest of the process, which needs them to write the WAL. If
 // descriptors run out anyway, accepting pauses and resumes automatically.
 //
+// A proxy must be able to probe a node that is full or requires TLS. Its plaintext link
+// (wire/link.hpp) is therefore admitted, and the handler decides about each channel.
+//
 // Thread-safety: use only on the io_context thread.
 #pragma once
 
@@ -58,6 +61,8 @@ struct Incoming {
   // "127.0.0.1:41234". Both ends of a Unix socket have its path and port 0.
   std::string remote;
   std::string local;
+  // Set for a link that may only probe. It is the error for each of its clients.
+  BytesView denial{};
 };
 
 struct ListenerOptions {

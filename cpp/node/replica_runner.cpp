@@ -7,6 +7,8 @@
 #include <utility>
 #include <variant>
 
+#include "base/delay_comparison.hpp"
+
 namespace kvcluster::node {
 namespace {
 
@@ -93,7 +95,8 @@ void ReplicaRunner::submit(Instant begin, replica::RequestBatch& batch) {
   bool has_concurrent_read = false;
   for (const replica::RequestBatch::Item& item : batch.items()) {
     if (item.mode == replica::RequestBatch::Mode::kWrite) last_writer_ = item.connection;
-    has_concurrent_read |= item.connection != last_writer_;
+    has_concurrent_read |= item.connection != last_writer_ &&
+                           item.connection != replica::RequestBatch::kProbeConnection;
   }
   if (has_concurrent_read) log_.on_concurrent_read();
   replica_.submit(begin, batch);
@@ -123,7 +126,10 @@ Result<bool> ReplicaRunner::dispatch(replica::Output& out) {
 bool ReplicaRunner::send(std::vector<replica::Outgoing>& messages) {
   bool returned = false;
   for (replica::Outgoing& outgoing : messages) {
-    if (std::holds_alternative<replica::ReadIndexReply>(outgoing.message))
+    // A follower also reads once per round for the probes of proxies, which must not slow down the
+    // writes. Clients that read as rarely would gain nothing from the backoff.
+    if (std::holds_alternative<replica::ReadIndexReply>(outgoing.message) &&
+        std::exchange(last_reads_[outgoing.to], now()) > now() - kProbeInterval / 2)
       log_.on_concurrent_read();
     const auto* const forward = replica::as_forward(outgoing.message);
     const std::uint64_t forward_id = forward != nullptr ? forward->id : 0;

@@ -5,6 +5,7 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <memory>
 #include <vector>
 
@@ -58,7 +59,8 @@ class ReplicaRunner {
   std::uint64_t replay_bytes_;  // size of the recovered log after the checkpoint
   replica::Replica replica_;
   CheckpointScheduler checkpoints_;
-  std::uint64_t last_writer_ = 0;  // the connection of the latest write
+  std::uint64_t last_writer_ = 0;         // the connection of the latest write
+  std::map<NodeId, Instant> last_reads_;  // of the followers
 };
 
 }  // namespace kvcluster::node

@@ -1,7 +1,6 @@
-// The result of checking a node's client port or its /readyz.
+// What a proxy has last found out about a node.
 #pragma once
 
-#include <cstddef>
 #include <cstdint>
 #include <optional>
 #include <string>
@@ -13,28 +12,26 @@
 namespace kvcluster::proxy {
 
 enum class Outcome : std::uint8_t {
-  kPassed,       // the client port accepted a connection, or /readyz returned 200
-  kNotReady,     // /readyz returned another status
-  kUnanswered,   // the HTTP port accepted a connection but sent no response, as when frozen
+  kPassed,       // the node is ready, or has accepted a connection
+  kNotReady,     // the node has answered so
+  kRejected,     // the node accepts connections, but not probes
+  kUnanswered,   // the node has accepted a connection but is silent, as when frozen
   kRefused,      // the host is alive, but nothing listens on the port
   kUnreachable,  // the connection attempt timed out or failed in another way
   kUnresolved,   // the node's name has never had an address
 };
 
 struct CheckResult {
+  [[nodiscard]] bool has_answer() const { return outcome <= Outcome::kNotReady; }
+
   Outcome outcome = Outcome::kPassed;
   std::string detail;  // printable
   Instant started_at{};
   std::optional<wire::StreamOffer> offer{};
   std::string client_check{};  // how the node verifies TLS clients, and empty if it has no TLS
   bool are_writes_stalled = false;
+  bool is_stopping = false;
 };
-
-inline constexpr std::size_t kMaxReadinessBytes = 4096;
-
-// Interprets the bytes that /readyz has sent so far. Returns nullopt if they are only the beginning
-// of a response and `is_final` is false. The caller sets `started_at`.
-[[nodiscard]] std::optional<CheckResult> parse_readiness(BytesView response, bool is_final);
 
 // Returns the start of the first line, with '?' for each byte that is not printable ASCII.
 [[nodiscard]] std::string printable_line(BytesView text);

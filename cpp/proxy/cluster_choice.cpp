@@ -13,7 +13,7 @@ namespace kvcluster::proxy {
 void ClusterChoice::record(std::size_t node, const CheckResult& result) {
   Report& report = reports_[node];
   report.is_checked = true;
-  report.has_answered |= result.outcome <= Outcome::kNotReady;
+  report.has_answered |= result.has_answer();
   report.is_current = result.offer.has_value();
   if (result.offer || result.outcome == Outcome::kPassed)
     report.cluster = result.offer ? result.offer->cluster : "";

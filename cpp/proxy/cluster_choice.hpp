@@ -20,7 +20,6 @@ class ClusterChoice {
  public:
   explicit ClusterChoice(std::size_t nodes) : reports_(nodes) {}
 
-  // Takes a check of the node's /readyz.
   void record(std::size_t node, const CheckResult& result);
 
   // Returns "" until there is a choice.

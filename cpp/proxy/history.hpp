@@ -23,15 +23,17 @@ class History {
     std::uint64_t count = 0;
   };
 
-  // `count` is 0 for a condition that has been observed again.
-  void add(std::string_view text, Instant now, std::uint64_t count = 1) {
+  // `count` is 0 for a condition that has been observed again. Returns true for a new entry.
+  bool add(std::string_view text, Instant now, std::uint64_t count = 1) {
     auto found = std::ranges::find(entries_, text, &Entry::text);
-    if (found == entries_.end() || now - found->last > kMaxGap) {
+    const bool is_new = found == entries_.end() || now - found->last > kMaxGap;
+    if (is_new) {
       if (entries_.size() == kMaxEntries) entries_.pop_back();
       found = entries_.insert(entries_.begin(), {std::string(text), now});
     }
     found->last = now;
     found->count += count;
+    return is_new;
   }
 
   // The newest entry comes first.
@@ -39,7 +41,7 @@ class History {
 
  private:
   static constexpr std::size_t kMaxEntries = 10;
-  static constexpr Duration kMaxGap = std::chrono::seconds(2);  // exceeds a check's timeout
+  static constexpr Duration kMaxGap = std::chrono::seconds(2);
 
   std::deque<Entry> entries_;
 };

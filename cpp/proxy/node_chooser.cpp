@@ -3,54 +3,41 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <tuple>
 #include <utility>
+
+#include "base/mutant.hpp"
 
 namespace kvcluster::proxy {
 namespace {
 
+using std::chrono::milliseconds;
+
 // The nodes learn of a lost or a new leader within this time of each other.
 constexpr Duration kPatience = std::chrono::seconds(1);
+// A shorter stall is not worth closing a connection.
+constexpr Duration kPinnedStall = std::chrono::seconds(2);
+constexpr Duration kPreferredNodeWait = milliseconds(250);
+// A single pause makes a node late this often. The host of a healthy node may cause one.
+constexpr std::size_t kMaxPromptLateRounds = 2;
 constexpr Duration kReasonLogInterval = std::chrono::seconds(10);
 
 }  // namespace
 
-void NodeChooser::Checks::record(CheckResult result, Instant now) {
-  const bool has_passed = result.outcome == Outcome::kPassed;
-  if (!last || has_passed == is_failing()) since = result.started_at;
-  if (!has_answer()) answering_since = now;
-  if (has_passed) passed_at = now;
-  failures = has_passed ? 0 : failures + 1;
-  ended_at = now;
-  last = std::move(result);
-}
-
-bool NodeChooser::Checks::failed_during(Instant begin, Instant end) const {
-  return failures > 1 && std::min(end, ended_at) - std::max(begin, since) >= kPatience;
-}
-
-bool NodeChooser::Node::is_usable() const {
-  return readiness.is(Outcome::kPassed) && !client_port.is_failing() && objection.empty();
-}
-
-// The kernel of a frozen node still accepts connections on both ports.
-bool NodeChooser::Node::has_blocked_http_port() const {
-  return client_port.is(Outcome::kPassed) &&
-         (readiness.is(Outcome::kRefused) || readiness.is(Outcome::kUnreachable));
-}
-
-NodeChooser::NodeChooser(const std::vector<NodeAddress>& nodes, Instant now)
+NodeChooser::NodeChooser(const std::vector<Endpoint>& nodes, Instant now)
     : clusters_(nodes.size()), started_at_(now) {
   nodes_.reserve(nodes.size());
-  for (const NodeAddress& address : nodes) nodes_.push_back({.address = address});
+  for (const Endpoint& address : nodes) nodes_.push_back({.address = address});
 }
 
-LogLines NodeChooser::on_readiness(NodeIndex node, CheckResult result, Instant now) {
+LogLines NodeChooser::on_result(NodeIndex node, CheckResult result, Instant now) {
   const std::string old_cluster = clusters_.cluster();
   clusters_.record(node, result);
   for (NodeIndex each = 0; each < size(); ++each)
     nodes_[each].objection = clusters_.objection(each);
   if (result.are_writes_stalled && node == in_use_) history_.add("no write could commit", now, 0);
-  nodes_[node].readiness.record(std::move(result), now);
+  if (result.outcome == Outcome::kPassed) nodes_[node].passed_at = now;
+  nodes_[node].last = std::move(result);
   if (old_cluster.empty() || old_cluster == clusters_.cluster()) return decide(now);
   const std::string change =
       fmt::format("changed from cluster {} to cluster {}", old_cluster, clusters_.cluster());
@@ -60,74 +47,52 @@ LogLines NodeChooser::on_readiness(NodeIndex node, CheckResult result, Instant n
   return log;
 }
 
-LogLines NodeChooser::on_client_port(NodeIndex node, CheckResult result, Instant now) {
-  nodes_[node].client_port.record(std::move(result), now);
-  return decide(now);
+LogLines NodeChooser::on_round(const Measurements& round, bool is_pinned, Instant now) {
+  is_pinned_ = is_pinned;
+  DelayComparison::Round delays;
+  DelayComparison::Round silences;
+  for (const auto& [index, measured] : round) {
+    Node& node = nodes_[index];
+    if (measured.shortest_round_trip) node.shortest_round_trip = measured.shortest_round_trip;
+    // A node that the proxy could not use is no measure for the others.
+    if (index != in_use_ && (!node.has_answer() || !node.objection.empty())) continue;
+    delays.emplace(index, measured.sample);
+    silences.emplace(index, DelayComparison::Sample{measured.silence});
+  }
+  delays_.add(delays);
+  silences_.add(silences);
+  for (NodeIndex index = 0; index < size(); ++index) {
+    nodes_[index].is_stalled = delays_.is_stalled(index) || silences_.is_stalled(index);
+    if (delays_.is_late(index)) nodes_[index].late_delay = delays_.delay(index);
+  }
+  LogLines log = decide(now);
+  if (in_use_ && is_usable(*in_use_) && is_slow(*in_use_)) leave_slow_node(*in_use_, now, log);
+  return log;
 }
 
 LogLines NodeChooser::decide(Instant now) {
   LogLines log;
   if (usable_nodes() > 0) usable_at_ = now;
   if (usable_at_ && usable_nodes() == 0) history_.add("no node was usable", now, 0);
+  cut_off_since_ = cut_off_since_.value_or(now);
+  if (std::ranges::any_of(nodes_, &Node::is_alive)) cut_off_since_.reset();
   for (NodeIndex node = 0; node < size(); ++node) log_state(node, now, log);
-  in_use_ ? consider_moving(now, log) : choose_first(now, log);
+  in_use_ ? leave_failed_node(*in_use_, now, log) : choose_first(now, log);
   return log;
 }
 
-LogLines NodeChooser::leave(std::vector<NodeIndex> excluded, std::string_view reason, Instant now) {
-  LogLines log;
-  if (!in_use_) return log;
-  excluded.push_back(*in_use_);
-  if (const auto best = best_node(excluded, now); best && is_usable(*best))
-    move_to(best, reason, now, log);
-  return log;
-}
-
-void NodeChooser::log_state(NodeIndex index, Instant now, LogLines& log) {
-  Node& node = nodes_[index];
-  if (!node.is_checked() || clusters_.is_pending(index)) return;
-  const std::string reason = problem(index);
-  std::string wording = reason;  // A reason may contain a counter or a duration.
-  std::erase_if(wording, [](char c) { return c >= '0' && c <= '9'; });
-  if (node.logged_problem == wording) return;
-  const bool is_only_reworded =
-      node.logged_problem && !node.logged_problem->empty() && !reason.empty();
-  if (is_only_reworded && now - node.logged_at < kReasonLogInterval) return;
-  // At the start, a port that does not answer is probably a mistake in the setup.
-  const bool is_warning =
-      !node.logged_problem && (!node.readiness.has_answer() || node.client_port.is_failing());
-  log.push_back(reason.empty() ? fmt::format("node {} is ready", name(index))
-                               : fmt::format("node {} is not usable: {}", name(index), reason));
-  if (is_warning && node.readiness.is(Outcome::kUnresolved)) {
-    log.push_back(fmt::format("warning: cannot resolve {}. The proxy keeps trying",
-                              node.address.client.host));
-  } else if (is_warning && node.client_port.is_failing()) {
-    log.push_back(fmt::format(
-        "warning: the client port {} does not answer{} the firewall and the port in --nodes. A "
-        "node that runs as redis-server uses 6379 by default",
-        name(index),
-        node.readiness.has_answer() ? ", but the HTTP port does. Check"
-                                    : ". If the node is running, check"));
-  } else if (is_warning) {
-    log.push_back(fmt::format(
-        "warning: the HTTP port {} does not answer, so the proxy cannot check this node. Start "
-        "the node with --http-port, open the firewall, or correct --http-port",
-        node.address.http().text()));
-  }
-  node.logged_problem = std::move(wording);
-  node.logged_at = now;
-}
+// --- moves ---
 
 // Waits briefly for the preferred nodes. Otherwise every proxy would choose the fastest node.
 void NodeChooser::choose_first(Instant now, LogLines& log) {
   for (NodeIndex node = 0; node < size(); ++node) {
     if (clusters_.is_pending(node)) return;
   }
-  const auto best = best_node({}, now);
+  const auto best = best_node({});
   if (!best) return;
-  const auto is_checked = [](const Node& node) { return node.is_checked(); };
+  const auto is_checked = [](const Node& node) { return node.last.has_value(); };
   const bool is_settled = is_usable(*best)
-                              ? now - started_at_ >= kCheckInterval ||
+                              ? now - started_at_ >= kPreferredNodeWait ||
                                     std::all_of(nodes_.data(), &nodes_[*best] + 1, is_checked)
                               : has_started();
   if (!is_settled) return;
@@ -136,19 +101,46 @@ void NodeChooser::choose_first(Instant now, LogLines& log) {
                             is_usable(*best) ? "" : ", although no node is usable"));
 }
 
-void NodeChooser::consider_moving(Instant now, LogLines& log) {
-  const Node& current = nodes_[*in_use_];
-  if (current.is_usable()) return;
-  const auto best = best_node({*in_use_}, now);
-  if (!current.objection.empty())
-    return move_to(best, "is not usable: " + problem(*in_use_), now, log);
-  if (!best) return;
-  const Node& next = nodes_[*best];
-  const bool is_last_resort = is_long_outage(now) && next.has_blocked_http_port() &&
-                              next.readiness.failed_during(started_at_, now) &&
-                              !current.has_blocked_http_port();
-  if (!current.client_port.is(Outcome::kRefused) && !has_failed(current) && !is_last_resort) return;
-  move_to(best, "is not usable: " + problem(*in_use_), now, log);
+void NodeChooser::leave_failed_node(NodeIndex current, Instant now, LogLines& log) {
+  const Node& node = nodes_[current];
+  if (node.is_usable()) return failing_since_.reset();
+  const auto best = best_node({current});
+  failing_since_ = failing_since_.value_or(now);
+  // The next node may only reject probes because it is old, and still serve.
+  const bool is_last_resort = best && nodes_[*best].is(Outcome::kRejected) && !node.is_alive();
+  if (!best || !(is_usable(*best) || is_last_resort)) failing_since_.reset();
+  Duration patience = kPatience;
+  if (node.is_stalled) patience = is_pinned_ ? kPinnedStall - kStallDelay : Duration{};
+  bool has_failed = failing_since_ && now - *failing_since_ >= patience;
+  if (mutated(Mutant::kStalledNodeKept)) has_failed = false;
+  if (has_failed || !node.objection.empty() || (best && node.is_refusing()))
+    move_to(best, "is " + state(current), now, log);
+}
+
+void NodeChooser::leave_slow_node(NodeIndex current, Instant now, LogLines& log) {
+  if (mutated(Mutant::kSlowNodeKept)) return;
+  if (mutated(Mutant::kProxyFleesLoad)) load_ = {};
+  const auto best = best_node({current});
+  std::string_view obstacle;
+  if (!best || !is_prompt(*best)) obstacle = "the other nodes are late or not usable too";
+  if (is_pinned_) obstacle = "a move would close connections";
+  if (!load_.on_slow(now)) obstacle = "the load has followed an earlier move";
+  if (obstacle.empty()) {
+    load_.on_left(now);
+    return move_to(best, "is " + state(current), now, log);
+  }
+  const std::string text =
+      fmt::format("stayed with slow node {}, because {}", name(current), obstacle);
+  if (history_.add(text, now, 0)) log.push_back(text);
+}
+
+LogLines NodeChooser::leave(std::vector<NodeIndex> excluded, std::string_view reason, Instant now) {
+  LogLines log;
+  if (!in_use_) return log;
+  excluded.push_back(*in_use_);
+  if (const auto best = best_node(excluded); best && is_usable(*best))
+    move_to(best, reason, now, log);
+  return log;
 }
 
 void NodeChooser::move_to(std::optional<NodeIndex> next, std::string_view reason, Instant now,
@@ -157,80 +149,88 @@ void NodeChooser::move_to(std::optional<NodeIndex> next, std::string_view reason
   log.push_back(fmt::format("using {} instead of {}, which {}", target, name(*in_use_), reason));
   history_.add(fmt::format("moved to {} from {}, which {}", target, name(*in_use_), reason), now);
   in_use_ = next;
+  failing_since_.reset();
   ++moves_;
 }
 
-// Only results count, and the time that has passed since them does not. A pause of the proxy or a
-// failure of its own network therefore makes no node look worse than another one.
-bool NodeChooser::has_failed(const Node& node) const {
-  return std::ranges::any_of(nodes_, [&](const Node& other) {
-    if (!other.is_usable()) return false;
-    // An election explains why a node is not ready, but not why it is silent.
-    const Instant begin =
-        node.readiness.has_answer() ? other.readiness.since : other.readiness.answering_since;
-    return node.readiness.failed_during(begin, other.readiness.passed_at) ||
-           (other.client_port.last &&
-            node.client_port.failed_during(other.client_port.since, other.client_port.passed_at));
-  });
-}
-
-bool NodeChooser::is_long_outage(Instant now) const {
-  return now - usable_at_.value_or(started_at_) >= kLongOutage;
-}
-
-std::optional<NodeIndex> NodeChooser::best_node(const std::vector<NodeIndex>& excluded,
-                                                Instant now) const {
-  const bool allows_blocked = has_no_service(now);
-  std::optional<NodeIndex> blocked;
-  std::optional<NodeIndex> not_ready;
+// The first of equal nodes wins, so that the proxies do not all choose the fastest one.
+std::optional<NodeIndex> NodeChooser::best_node(const std::vector<NodeIndex>& excluded) const {
+  const auto rank = [this](NodeIndex index) {
+    const Node& node = nodes_[index];
+    // The node that was ready last is the most likely to take part in the election.
+    return std::tuple(is_prompt(index), node.is_usable() && !is_slow(index), node.is_usable(),
+                      node.has_answer(), node.is_usable() ? Instant{} : node.passed_at);
+  };
+  std::optional<NodeIndex> best;
   for (NodeIndex index = 0; index < size(); ++index) {
     const Node& node = nodes_[index];
-    if (std::ranges::count(excluded, index) > 0 || node.client_port.is_failing()) continue;
-    if (!node.objection.empty()) continue;
-    if (node.is_usable()) return index;
-    if (!blocked && allows_blocked && node.has_blocked_http_port()) blocked = index;
-    // The node that was ready last is the most likely to take part in the election.
-    if (node.readiness.has_answer() &&
-        (!not_ready || node.readiness.passed_at > nodes_[*not_ready].readiness.passed_at)) {
-      not_ready = index;
-    }
+    if (!node.is_alive() || node.is_refusing() || !node.objection.empty()) continue;
+    if (std::ranges::count(excluded, index) == 0 && (!best || rank(index) > rank(*best)))
+      best = index;
   }
-  return blocked ? blocked : not_ready;
+  return best;
 }
 
-// A pause of the proxy fails at most the checks that were running.
-bool NodeChooser::reaches_no_node() const {
-  return std::ranges::all_of(nodes_, [](const Node& node) {
-    const Checks& checks = node.readiness;
-    return !checks.has_answer() && !node.has_blocked_http_port() && checks.failures > 2 &&
-           checks.ended_at - checks.since >= kLongOutage;
-  });
+// --- the nodes ---
+
+bool NodeChooser::is_prompt(NodeIndex node) const {
+  return is_usable(node) && !delays_.is_late(node) &&
+         delays_.late_rounds(node) <= kMaxPromptLateRounds;
 }
 
 bool NodeChooser::has_started() const {
-  return in_use_ || std::ranges::all_of(nodes_, &Node::is_checked);
+  return in_use_ ||
+         std::ranges::all_of(nodes_, [](const Node& node) { return node.last.has_value(); });
 }
-
-std::string NodeChooser::name(NodeIndex node) const { return nodes_[node].address.client.text(); }
 
 std::size_t NodeChooser::usable_nodes() const {
   return static_cast<std::size_t>(std::ranges::count_if(nodes_, &Node::is_usable));
 }
 
-std::string NodeChooser::problem(NodeIndex node) const {
-  const Checks& readiness = nodes_[node].readiness;
-  const Checks& client_port = nodes_[node].client_port;
-  if (readiness.is(Outcome::kUnresolved))
-    return fmt::format("cannot resolve its name ({})", readiness.last->detail);
-  if (client_port.is_failing())
-    return fmt::format("its client port does not answer ({})", client_port.last->detail);
-  if (!readiness.last) return "it has not been checked yet";
-  if (readiness.has_answer() && !nodes_[node].objection.empty()) return nodes_[node].objection;
-  if (readiness.is(Outcome::kPassed)) return "";
-  if (readiness.is(Outcome::kNotReady))
-    return fmt::format("it is not ready ({})", readiness.last->detail);
-  return fmt::format("its HTTP port {} does not answer ({})", nodes_[node].address.http_port,
-                     readiness.last->detail);
+std::string NodeChooser::state(NodeIndex node) const {
+  if (!is_usable(node)) return "not usable: " + problem(node);
+  if (!is_slow(node)) return "ready";
+  return fmt::format("slow: it is often late, last by {} ms",
+                     nodes_[node].late_delay / milliseconds(1));
+}
+
+std::string NodeChooser::problem(NodeIndex index) const {
+  const Node& node = nodes_[index];
+  if (!node.last) return "it has not been checked yet";
+  const std::string& detail = node.last->detail;
+  if (node.is(Outcome::kUnresolved)) return fmt::format("cannot resolve its name ({})", detail);
+  if (node.is(Outcome::kRejected)) return fmt::format("it rejects probes ({})", detail);
+  if (!node.has_answer()) return fmt::format("it does not answer ({})", detail);
+  if (!node.objection.empty()) return node.objection;
+  if (node.is(Outcome::kNotReady)) return fmt::format("it is not ready ({})", detail);
+  if (node.is_refusing()) return "it is stopping";
+  if (silences_.is_stalled(index)) return "it does not answer (timed out)";
+  return fmt::format("its reads have waited for {} ms. Check its disk and its link to the leader",
+                     node.late_delay / milliseconds(1));
+}
+
+void NodeChooser::log_state(NodeIndex index, Instant now, LogLines& log) {
+  Node& node = nodes_[index];
+  if (!node.last || clusters_.is_pending(index)) return;
+  std::string wording = state(index);  // It may contain a counter or a duration.
+  std::erase_if(wording, [](char c) { return c >= '0' && c <= '9'; });
+  if (node.logged_state == wording) return;
+  const bool is_only_reworded = node.logged_state && node.was_logged_usable == node.is_usable();
+  if (is_only_reworded && now - node.logged_at < kReasonLogInterval) return;
+  log.push_back(fmt::format("node {} is {}", name(index), state(index)));
+  // At the start, a node that does not answer is probably a mistake in the setup.
+  if (!node.logged_state && node.is(Outcome::kUnresolved)) {
+    log.push_back(
+        fmt::format("warning: cannot resolve {}. The proxy keeps trying", node.address.host));
+  } else if (!node.logged_state && !node.is_alive()) {
+    log.push_back(fmt::format(
+        "warning: the client port {} does not answer. If the node is running, check the firewall "
+        "and the port in --nodes. A node that runs as redis-server uses 6379 by default",
+        name(index)));
+  }
+  node.logged_state = std::move(wording);
+  node.was_logged_usable = node.is_usable();
+  node.logged_at = now;
 }
 
 }  // namespace kvcluster::proxy

@@ -14,8 +14,9 @@ namespace {
 constexpr const char* kEncryptedWarning =
     "warning: TLS connections are only passed through, and close if their node fails";
 constexpr const char* kNoOfferWarning =
-    "warning: connections are only passed through, and close if their node fails. The node's HTTP "
-    "port must be reachable, and the cluster needs feature level 6 (kvcluster upgrade finish)";
+    "warning: connections are only passed through, and close if their node fails. The cluster "
+    "needs feature level 6 (kvcluster upgrade finish), and a node of version 0.8.0 needs an HTTP "
+    "port";
 constexpr std::size_t kMaxReusedOutputBytes = std::size_t{256} << 10U;
 constexpr const char* kAbandonedInput = "its client hung up before a node could run its commands";
 // The limit on all data is this multiple of the budget. The Helm chart allows eight times as much.
@@ -82,7 +83,7 @@ void Proxy::on_client_input(ClientId id, BytesView bytes, bool is_encrypted, Ins
 }
 
 bool Proxy::has_just_resumed(Instant now) const {
-  return now - ticked_at_ >= kLongWait || now < resumed_at_ + kCheckInterval;
+  return now - ticked_at_ >= kLongWait || now < resumed_at_ + kResumeTime;
 }
 
 // A write that still waits for its fence would overtake the client's newer ones.
@@ -105,9 +106,8 @@ void Proxy::on_connected(ClientId id, CheckResult result, Instant now) {
     ports_.disconnect(id);
     client.phase = Phase::kDetached;
     if (chooser_.has_no_service(now)) drop(client, "no node is usable", now);
-    // A burst of timeouts would count as many failed checks.
-    if (result.outcome != Outcome::kRefused) return ports_.check(node);
-    return on_client_port(node, std::move(result), now);
+    if (result.outcome == Outcome::kRefused) on_result(node, std::move(result), now);
+    return;
   }
   // The node cannot know how long the input has waited here, so it would run an abandoned write.
   bool may_be_abandoned = client.has_waited || client.mode == Mode::kStream ||

@@ -26,15 +26,13 @@ namespace kvcluster::proxy {
 
 using ClientId = std::uint64_t;
 
-// Linux repeats a lost connection request after a second.
-inline constexpr Duration kConnectTimeout = std::chrono::seconds(1);
 inline constexpr Duration kWakeDelay = std::chrono::milliseconds(10);
 
 // The sockets of a proxy. No method may call the Proxy.
 class Ports {
  public:
   // Opens the client's connection to a node, and later calls Proxy::on_connected(). It is a channel
-  // of the epoch's link (wire/link.hpp), or else a socket.
+  // of a link (prober.hpp), or else a socket.
   virtual void connect(ClientId client, NodeIndex node) = 0;
   // Resets that connection. It has no further events.
   virtual void disconnect(ClientId client) = 0;
@@ -46,8 +44,6 @@ class Ports {
   virtual void close(ClientId client) = 0;
   // Returns true if the client has closed or half-closed, even if its input has not been read.
   [[nodiscard]] virtual bool has_hung_up(ClientId client) = 0;
-  // Checks the node again, as soon as possible.
-  virtual void check(NodeIndex node) = 0;
   // Calls Proxy::on_wake() within kWakeDelay.
   virtual void wake_soon() = 0;
   // The bytes that wait for any socket, including those of closed clients.
@@ -80,7 +76,7 @@ class Proxy {
  public:
   struct Options {
     Bytes id;  // kv::kProxyIdBytes random bytes, which must stay secret
-    std::vector<NodeAddress> nodes;
+    std::vector<Endpoint> nodes;
     std::size_t max_held_bytes = std::size_t{64} << 20U;  // see Stream::held_bytes()
   };
   Proxy(Options options, Ports& ports, Instant now);
@@ -112,12 +108,11 @@ class Proxy {
   // Replaces on_node_end() if the whole link has ended, which is no decision about this client.
   void on_link_lost(ClientId id, Instant now);
 
-  // --- Checks of the nodes.
+  // --- What the Prober finds.
 
-  void on_readiness(NodeIndex node, CheckResult result, Instant now);
-  void on_client_port(NodeIndex node, CheckResult result, Instant now);
-  // Must be called every kCheckInterval.
-  void tick(Instant now);
+  void on_result(NodeIndex node, CheckResult result, Instant now);
+  // Must be called every kProbeInterval.
+  void tick(const Measurements& round, Instant now);
 
   // --- A planned stop. The caller also tells the nodes, with wire::Link::announce_stop().
 
@@ -146,6 +141,8 @@ class Proxy {
  private:
   // A node treats its own pause of this length as an outage, too.
   static constexpr Duration kLongWait = std::chrono::seconds(2);
+  // A proxy that has resumed reads all of its sockets within this time.
+  static constexpr Duration kResumeTime = std::chrono::milliseconds(250);
   // After a longer delay, the client may have sent newer writes on another connection.
   static constexpr Duration kMaxPromptConnect = std::chrono::milliseconds(400);
 
@@ -155,7 +152,7 @@ class Proxy {
     kConnecting,
     kAttached,
     kLeaving,  // the proxy has moved, but the old node may still answer
-    kCut,      // it has ended without a frame. The next check shows whether the node has failed
+    kCut,      // it has ended without a frame. The next probe shows whether the node has failed
   };
   struct Client {
     ClientId id = 0;
@@ -213,7 +210,7 @@ class Proxy {
   // proxy_moves.cpp
   // Returns false if the stream stays with its connection.
   bool on_signal(Client& client, wire::FrameKind kind, BytesView reason, Instant now);
-  // Waits for a check, which shows whether the node has failed.
+  // Waits for a probe, which shows whether the node has failed.
   void cut(Client& client, bool has_lost_link, Instant now);
   void on_choice(const LogLines& log, Instant now);
   void begin_epoch(bool may_answer, Instant now);

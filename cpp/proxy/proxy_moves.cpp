@@ -15,7 +15,11 @@ using std::chrono::milliseconds;
 constexpr Duration kPlainGrace = milliseconds(3000);
 constexpr Duration kStreamGrace = milliseconds(500);
 // The other nodes are known to be ready within this time of an election.
-constexpr Duration kUndecidedWait = 3 * kCheckInterval;
+constexpr Duration kUndecidedWait = milliseconds(750);
+// Each move that a stream asks for interrupts all other streams.
+constexpr Duration kMoveInterval = milliseconds(250);
+// The connections of a failing node close within this time of each other.
+constexpr Duration kFailureSpread = milliseconds(1000);
 // A node that is starting may not know its feature level. A connection that did not wait for it
 // would only be passed through, for as long as it lasts.
 constexpr Duration kOfferWait = kLongOutage / 2;
@@ -62,7 +66,7 @@ void Proxy::on_node_end(ClientId id, Instant now, bool is_final) {
   if (is_final) return close(client, kClosedByNode, now);
   if (client.mode == Mode::kPlain || !offers_[client.node]) {
     if (client.phase == Phase::kLeaving) return drop(client, "its node has stopped", now);
-    if (now - first_close_at_ >= kCheckTimeout) recent_closes_ = 0;
+    if (now - first_close_at_ >= kFailureSpread) recent_closes_ = 0;
     if (++recent_closes_ == 1) first_close_at_ = now;
     return close(client, "its node has closed it or has failed", now);
   }
@@ -82,10 +86,9 @@ void Proxy::cut(Client& client, bool has_lost_link, Instant now) {
   client.run_id = offers_[client.node]->run_id;
   client.has_lost_link = has_lost_link;
   cut_.insert(client.id);
-  ports_.check(client.node);
 }
 
-// A firewall can reset a link too, so only a check shows whether a command has killed the node.
+// A firewall can reset a link too, so only a probe shows whether a command has killed the node.
 void Proxy::on_link_lost(ClientId id, Instant now) {
   Client& client = clients_.at(id);
   if (client.mode == Mode::kPlain) return on_node_end(id, now);
@@ -97,40 +100,39 @@ void Proxy::on_link_lost(ClientId id, Instant now) {
   move_if_due(now);
 }
 
-void Proxy::on_readiness(NodeIndex node, CheckResult result, Instant now) {
+void Proxy::on_result(NodeIndex node, CheckResult result, Instant now) {
   // A node that is starting does not know its feature level yet.
   if (result.offer || result.outcome == Outcome::kPassed) {
     std::optional<wire::StreamOffer> old = std::exchange(offers_[node], result.offer);
     if (old && result.offer && old->cluster == result.offer->cluster)
       offers_[node]->applied = std::max(old->applied, result.offer->applied);
   }
-  const bool has_answer =
-      result.outcome == Outcome::kPassed || result.outcome == Outcome::kNotReady;
   for (const ClientId id : node == node_ ? std::exchange(cut_, {}) : std::set<ClientId>()) {
     const auto found = clients_.find(id);
     if (found == clients_.end() || found->second.phase != Phase::kCut) continue;
     Client& client = found->second;
-    const bool has_survived = has_answer && result.offer && result.offer->run_id == client.run_id;
+    const bool has_survived = result.offer && result.offer->run_id == client.run_id;
     if (result.started_at < client.phase_since ||
         (result.outcome == Outcome::kUnanswered && !client.has_lost_link)) {
       cut_.insert(id);
-    } else if (has_survived && !client.has_lost_link) {
+    } else if (has_survived && !client.has_lost_link && !result.is_stopping) {
       close(client, kClosedByNode, now);
     } else {
       detach(client, /*is_node_lost=*/!has_survived, now);
     }
   }
-  on_choice(chooser_.on_readiness(node, std::move(result), now), now);
+  on_choice(chooser_.on_result(node, std::move(result), now), now);
 }
 
-void Proxy::on_client_port(NodeIndex node, CheckResult result, Instant now) {
-  on_choice(chooser_.on_client_port(node, std::move(result), now), now);
-}
-
-void Proxy::tick(Instant now) {
+void Proxy::tick(const Measurements& round, Instant now) {
   if (now - std::exchange(ticked_at_, now) >= kLongWait) resumed_at_ = now;
   log_omitted_lines(now);
-  const bool is_cut_off = chooser_.reaches_no_node();
+  const bool is_pinned = std::ranges::any_of(clients_, [](const auto& each) {
+    const Client& client = each.second;
+    return client.mode == Mode::kPlain || !client.stream.can_move() || client.stream.ends_at_move();
+  });
+  on_choice(chooser_.on_round(round, is_pinned, now), now);
+  const bool is_cut_off = chooser_.reaches_no_node(now);
   for_each_client([&](Client& client) {
     const Duration elapsed = now - client.phase_since;
     const Duration grace = client.mode == Mode::kPlain ? kPlainGrace : kStreamGrace;
@@ -144,9 +146,8 @@ void Proxy::tick(Instant now) {
     if (client.phase == Phase::kAttached && elapsed >= kLongOutage / 2 &&
         !client.stream.awaits_fence())
       client.stalled_since = Instant::max();
-    if (client.phase != Phase::kConnecting || elapsed < kConnectTimeout) return;
-    ports_.check(client.node);
-    detach(client, /*is_node_lost=*/false, now);
+    if (client.phase == Phase::kConnecting && elapsed >= kConnectTimeout)
+      detach(client, /*is_node_lost=*/false, now);
   });
   move_if_due(now);
 }
@@ -157,12 +158,13 @@ void Proxy::on_choice(const LogLines& log, Instant now) {
   for (const std::string& line : log) ports_.log(line);
   if (chooser_.node_in_use() == node_) return move_if_due(now);
   if (now - first_close_at_ < kPlainGrace) counters_.closed += std::exchange(recent_closes_, 0);
-  begin_epoch(/*may_answer=*/node_ && chooser_.is_refusing(*node_), now);
+  // A node that is still usable was only slow.
+  begin_epoch(/*may_answer=*/node_ && (chooser_.is_refusing(*node_) || chooser_.is_usable(*node_)),
+              now);
 }
 
-// Moves that streams ask for are spaced out, because each one interrupts all other streams.
 void Proxy::move_if_due(Instant now) {
-  if (!needs_epoch_ || now - epoch_began_at_ < kCheckInterval) return;
+  if (!needs_epoch_ || now - epoch_began_at_ < kMoveInterval) return;
   std::vector<NodeIndex> undecided;
   for (const auto& [id, client] : clients_) {
     if (client.phase == Phase::kDetached && std::ranges::count(client.undecided, node_) > 0)
@@ -225,6 +227,12 @@ void Proxy::place(Client& client, Instant now) {
   if (now - client.stalled_since >= kLongOutage || (!node_ && chooser_.has_started()))
     return drop(client, "no node could serve it", now);
   if (!node_) return;
+  // The link to a stopping node is still open, but takes no new channel.
+  if (chooser_.is_refusing(*node_)) {
+    if (chooser_.has_no_service(now) && now - client.stalled_since >= kMoveInterval)
+      drop(client, "no node is usable", now);
+    return;
+  }
   const bool may_offer = chooser_.is_starting(*node_) && now - client.stalled_since < kOfferWait;
   if (std::ranges::count(client.undecided, node_) > 0) {
     if (now - client.phase_since >= kUndecidedWait || client.undecided.size() >= chooser_.size())

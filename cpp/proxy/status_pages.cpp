@@ -26,8 +26,8 @@ struct Exposure {
 constexpr Exposure kExposures[] = {
     {&Protection::encrypted, "tls", "their TLS is only passed through"},
     {&Protection::without_offer, "node",
-     "they are only passed through. They began while the node's HTTP port was unreachable, or the "
-     "cluster was below feature level 6"},
+     "they are only passed through. They began while the cluster was below feature level 6, or on "
+     "a node of version 0.8.0 without an HTTP port"},
     {&Protection::listening, "subscriber", "a subscription or a cache cannot move"},
     {&Protection::over_budget, "memory", "they have too much data in flight"},
 };
@@ -43,12 +43,13 @@ std::string_view ability_to_serve(const NodeChooser& chooser, const ConnectionCo
   if (counts.open >= counts.limit)
     return "The proxy is full, so it can serve only its present clients. Raise --max-connections.";
   if (!in_use || !chooser.is_usable(*in_use)) return "The proxy is about to move to a usable node.";
-  const CheckResult& readiness = chooser.last_readiness(*in_use);
+  const CheckResult& readiness = chooser.last_result(*in_use);
   if (readiness.are_writes_stalled)
     return "No write can commit, although the node is ready. Run kvcluster status.";
   if (!readiness.offer || protection.encrypted + protection.without_offer > 0)
     return "The proxy leaves connections unprotected, so a node's failure can repeat a write.";
-  return "The proxy can serve.";
+  return chooser.is_slow(*in_use) ? "The proxy can serve, but its node is slow."
+                                  : "The proxy can serve.";
 }
 
 // Returns the time of the entry's first event, and of its last one if that differs.
@@ -100,10 +101,8 @@ std::string status_text(const Proxy& proxy, const ConnectionCounts& counts, cons
   if (tls.is_certificate_expiring)
     text += "The proxy's certificate expires soon, or has expired.\n";
   text += '\n';
-  for (const NodeIndex node : sorted_by_name(chooser)) {
-    text += fmt::format("Node {} is {}.\n", chooser.name(node),
-                        chooser.is_usable(node) ? "ready" : "not usable: " + chooser.problem(node));
-  }
+  for (const NodeIndex node : sorted_by_name(chooser))
+    text += fmt::format("Node {} is {}.\n", chooser.name(node), chooser.state(node));
   if (!chooser.history().entries().empty()) text += "\nLast moves and outages:\n";
   for (const History::Entry& each : chooser.history().entries())
     text += fmt::format("{}  {}\n", period(each, time), each.text);
@@ -133,10 +132,11 @@ std::string metrics_text(const Proxy& proxy, const ConnectionCounts& counts, con
                           holds(node) ? 1 : 0);
     }
   };
-  add("usable_nodes", "Nodes that are ready and whose client port is not known to fail.",
-      chooser.usable_nodes());
-  add_per_node("node_usable", "1 if the node is ready and its client port is not known to fail.",
+  add("usable_nodes", "Nodes that are ready and answer in time.", chooser.usable_nodes());
+  add_per_node("node_usable", "1 if the node is ready and answers in time.",
                [&](NodeIndex node) { return chooser.is_usable(node); });
+  add_per_node("node_slow", "1 if the node answers much later than another one.",
+               [&](NodeIndex node) { return chooser.is_slow(node); });
   add_per_node("node_in_use", "1 for the node that the proxy uses.",
                [&](NodeIndex node) { return chooser.node_in_use() == node; });
   add("connections", "Open client connections.", counts.open);

@@ -15,6 +15,9 @@ namespace kvcluster::replica {
 
 class RequestBatch {
  public:
+  // The connection of the read that a node runs for the probes of proxies. No client waits for it.
+  static constexpr std::uint64_t kProbeConnection = UINT64_MAX;
+
   enum class Mode : std::uint8_t {
     kWrite,
     kRead,       // linearizable

@@ -16,6 +16,7 @@ class ClientSocket final : public frontend::Socket, net::ClientHandler {
                const net::ClientOptions& options, frontend::Clients& clients)
       : clients_(clients),
         local_(std::move(incoming.local)),
+        denial_(incoming.denial),
         connection_(
             net::ClientConnection::start(std::move(incoming), flush_queue, *this, options)) {}
   ~ClientSocket() override { connection_->close(); }
@@ -31,7 +32,15 @@ class ClientSocket final : public frontend::Socket, net::ClientHandler {
   [[nodiscard]] bool has_hung_up() const override { return connection_->has_hung_up(); }
   [[nodiscard]] Duration age() const override { return connection_->time_since_sending(); }
   [[nodiscard]] Duration acknowledge_input() override { return connection_->acknowledge_now(); }
-  void shorten_send_queue() override { connection_->shorten_send_queue(); }
+  void become_link() override {
+    connection_->shorten_send_queue();
+    connection_->release_permit();
+  }
+  [[nodiscard]] BytesView denial() const override { return denial_; }
+  void send_now() override {
+    connection_->write_output();
+    schedule_flush();
+  }
   void close_after_flush() override { connection_->close_after_flush(); }
   [[nodiscard]] bool has_unused_input() const override { return connection_->has_unused_input(); }
   void set_flow(frontend::Flow flow) override {
@@ -68,6 +77,7 @@ class ClientSocket final : public frontend::Socket, net::ClientHandler {
 
   frontend::Clients& clients_;
   std::string local_;
+  BytesView denial_;
   std::shared_ptr<Connection> connection_;
   std::uint64_t id_ = 0;
 };

@@ -91,6 +91,9 @@ Driver::Driver(settings::NodeOptions options, std::shared_ptr<NodeLog> log,
             {*this, workers_, clients_, membership_, membership_.peers(), *log_, *this}) {
   membership_.network().set_progress(node_.progress());
   clients_.on_stop_accepting = [this] { client_listener_.reset(); };
+  clients_.client_check = [this] {
+    return certificates_ ? certificates_->client_check() : BytesView();
+  };
   flush_queue_.on_progress = [this] { node_.progress().report_progress(); };
 }
 
@@ -217,8 +220,7 @@ Status Driver::listen_for_http() {
   auto http = net::HttpServer::open(
       http_io_, http_flush_queue_, {options_.host, *options_.http_port},
       [this](BytesView path) {
-        return serve_endpoint(path, clients_.parts(),
-                              certificates_ ? certificates_->client_check() : BytesView());
+        return serve_endpoint(path, clients_.parts(), clients_.client_check());
       },
       tls);
   if (!http) return std::unexpected(std::move(http).error());
@@ -428,6 +430,11 @@ void Driver::on_replica_start(const raft::Restored& /*restored*/) {
 void Driver::on_iteration(const replica::Replica& /*replica*/) {
   record_sync_latency();
   clients_.begin_replies();
+}
+
+void Driver::on_busy() {
+  clients_.announce_busy();
+  poll_http(/*probes_only=*/true);
 }
 
 void Driver::on_trace(const std::vector<raft::Trace>& trace, const raft::Core& core) {

@@ -94,7 +94,7 @@ class Driver final : public frontend::LocalNode, node::Machine, node::Observer {
   void on_replica_start(const raft::Restored& restored) override;
   void on_trace(const std::vector<raft::Trace>& trace, const raft::Core& core) override;
   void on_iteration(const replica::Replica& replica) override;
-  void on_busy() override { poll_http(/*probes_only=*/true); }
+  void on_busy() override;
 
   // frontend::LocalNode
   [[nodiscard]] const node::Node& node() const override { return node_; }

@@ -80,7 +80,11 @@ Status Link::receive(BytesView bytes) {
     const BytesView part =
         bytes.substr(0, data_bytes_ > 0 ? data_bytes_ : kHeaderBytes - header_.size());
     bytes.remove_prefix(part.size());
-    if (data_bytes_ > 0) {
+    if (report_) {
+      data_bytes_ -= part.size();
+      *report_ += part;
+      if (data_bytes_ == 0) on_report(*std::exchange(report_, std::nullopt));
+    } else if (data_bytes_ > 0) {
       data_bytes_ -= part.size();
       Channel* const channel = find(data_channel_);
       if (channel == nullptr) continue;
@@ -111,6 +115,13 @@ Status Link::dispatch(BytesView header) {
   Channel* const channel = find(id);
   if (kind == LinkMessage::kOpen && id > last_id_) {
     on_open(last_id_ = id);
+  } else if (kind == LinkMessage::kOpen && id == 0 && is_node_) {
+    on_probe();
+  } else if (kind == LinkMessage::kReport && !is_node_ && size > 0 && size <= kMaxReportBytes) {
+    report_.emplace();
+    data_bytes_ = size;
+  } else if (kind == LinkMessage::kBusy && !is_node_) {
+    on_busy();
   } else if (kind == LinkMessage::kWindow) {
     if (channel == nullptr) return {};
     channel->set_in_flight(channel->in_flight_ - std::min(size, channel->in_flight_));
@@ -122,10 +133,10 @@ Status Link::dispatch(BytesView header) {
     if (kind == LinkMessage::kReset) channel->output_.close();
     channel->is_final_ = size == 1;
     channel->on_end();
-  } else if (kind == LinkMessage::kProbe) {
+  } else if (kind == LinkMessage::kEchoRequest) {
     echo();
-  } else if (kind == LinkMessage::kEcho && probes_ > 0) {
-    --probes_;
+  } else if (kind == LinkMessage::kEcho && echoes_ > 0) {
+    --echoes_;
   } else {
     return fail(ErrorCode::kCorruption, "malformed message");
   }
@@ -133,7 +144,7 @@ Status Link::dispatch(BytesView header) {
 }
 
 void Link::reset_channels(BytesView last_data) {
-  probes_ = 0;
+  echoes_ = 0;
   for (const std::uint64_t id : ids()) {
     if (Channel* const open = find(id); open != nullptr && !last_data.empty())
       open->on_data(last_data);
@@ -167,13 +178,13 @@ bool Link::queue_output(Channel& channel, bool may_borrow) {
   return true;
 }
 
-void Link::probe() {
-  ++probes_;
-  queue(LinkMessage::kProbe, 0);
+void Link::request_echo() {
+  ++echoes_;
+  queue(LinkMessage::kEchoRequest, 0);
 }
 
 void Link::echo() {
-  // A node has nothing to report, and its work must not grow with each probe.
+  // A node has nothing to report, and its work must not grow with each request.
   for (const std::uint64_t id : is_node_ ? std::vector<std::uint64_t>() : ids()) {
     Channel* const channel = find(id);
     if (channel != nullptr && channel->output_.size() > 0) channel->on_overtaken();
@@ -185,6 +196,11 @@ void Link::refuse(std::uint64_t id, BytesView error) {
   queue(LinkMessage::kData, id, error.size());
   pending_ += error;
   queue(LinkMessage::kReset, id);
+}
+
+void Link::answer_probe(BytesView report) {
+  queue(LinkMessage::kReport, 0, report.size());
+  pending_ += report;
 }
 
 Bytes Link::take_batch() {

@@ -1,8 +1,8 @@
 // One end of a *link*, the connection that carries a proxy's streams to a node. Each stream has a
 // *channel*, which behaves like a TCP connection. One read and one write thus serve many clients.
 //
-// A message is `u8 kind | u64 channel | u32 size`. The bytes of a kData message follow it. Only the
-// proxy opens channels, so a link starts with kOpen.
+// A message is `u8 kind | u64 channel | u32 size`. The bytes of kData and kReport follow it. Only
+// the proxy opens channels and probes, so a link starts with kOpen.
 //
 // Each direction of a channel may have kWindowBytes that were sent and not acknowledged, and the
 // channels take turns. A slow reader or a large value therefore stops no other channel. A sender
@@ -16,6 +16,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <deque>
+#include <optional>
 #include <vector>
 
 #include "base/bytes.hpp"
@@ -25,13 +26,16 @@
 namespace kvcluster::wire {
 
 enum class LinkMessage : std::uint8_t {
-  kOpen = 0x90,  // No command starts with this byte.
+  kOpen = 0x90,  // No command starts with this byte. Channel 0 is a probe
   kData,
   kWindow,  // acknowledges `size` bytes
   kEnd,     // follows the channel's last data. Channel 0 announces that the proxy is stopping
   kReset,   // closes both directions, ahead of the data that waits for the window. Size 1: final
-  kProbe,
-  kEcho,  // answers kProbe
+  kEchoRequest,
+  kEcho,
+  // A proxy of version 0.8.0 sends no probe, and so gets neither of these.
+  kReport,  // answers a probe (probe_report.hpp)
+  kBusy,    // the node is doing long work, and answers later
 };
 void encode(LinkMessage kind, std::uint64_t channel, std::size_t size, Bytes& out);
 
@@ -41,6 +45,7 @@ class Link {
   static constexpr std::size_t kWindowBytes = std::size_t{256} << 10U;
   static constexpr std::size_t kMaxWindowBytes = std::size_t{8} << 20U;
   static constexpr std::size_t kSharedBytes = std::size_t{32} << 20U;
+  static constexpr std::size_t kMaxReportBytes = 4096;
 
   // The events may create and destroy channels, but must not destroy the link.
   class Channel {
@@ -108,22 +113,26 @@ class Link {
   // The connection has ended. Resets all channels, each of which first receives `last_data`.
   void reset_channels(BytesView last_data = {});
 
-  // Tells the node to start no more blocking pops. Requires: a channel has been opened.
+  // A node of version 0.8.0 closes the link instead of answering.
+  void probe() { queue(LinkMessage::kOpen, 0); }
+  // Tells the node to start no more blocking pops. Requires: a channel or a probe came first.
   void announce_stop() { queue(LinkMessage::kEnd, 0); }
-  // When the echo arrives, so has everything that the remote end had sent before the probe.
-  void probe();
-  [[nodiscard]] bool awaits_echo() const { return probes_ > 0; }
+  // When the echo arrives, so has everything that the remote end had sent before the request.
+  void request_echo();
+  [[nodiscard]] bool awaits_echo() const { return echoes_ > 0; }
   // Returns true if the remote end causes messages faster than it reads them.
   [[nodiscard]] bool has_backlog() const { return pending_.size() >= kBatchBytes; }
 
   [[nodiscard]] Channel* find(std::uint64_t id) const;
   [[nodiscard]] std::size_t size() const { return channels_.size(); }
+  [[nodiscard]] bool has_had_channel() const { return last_id_ > 0; }
   // In ascending order, so that the simulator is deterministic.
   [[nodiscard]] std::vector<std::uint64_t> ids() const;
 
  protected:
   // Closes a channel that on_open() has not accepted, after sending `error`.
   void refuse(std::uint64_t id, BytesView error);
+  void answer_probe(BytesView report);
 
  private:
   static constexpr std::size_t kBatchBytes = std::size_t{64} << 10U;
@@ -132,6 +141,9 @@ class Link {
   virtual void on_output() = 0;
   virtual void on_open(std::uint64_t id) { refuse(id, {}); }
   virtual void on_stop() {}
+  virtual void on_probe() {}
+  virtual void on_report(BytesView /*report*/) {}
+  virtual void on_busy() {}
 
   [[nodiscard]] Status dispatch(BytesView header);
   void queue(LinkMessage kind, std::uint64_t channel, std::size_t size = 0);
@@ -146,11 +158,12 @@ class Link {
   absl::flat_hash_map<std::uint64_t, Channel*> channels_;
   std::deque<std::uint64_t> scheduled_;
   std::uint64_t last_id_ = 0;
-  std::uint64_t probes_ = 0;
+  std::uint64_t echoes_ = 0;  // that it awaits
   Bytes pending_;
   Bytes header_;  // if it is incomplete
   std::uint64_t data_channel_ = 0;
-  std::size_t data_bytes_ = 0;  // the rest of a kData message
+  std::size_t data_bytes_ = 0;   // the rest of a kData or kReport message
+  std::optional<Bytes> report_;  // if it is incomplete
 };
 
 }  // namespace kvcluster::wire

@@ -10,7 +10,7 @@ namespace {
 Bytes receive_in_chunks(BytesView messages, std::size_t chunk_size) {
   RecordingLink link;
   link.open().send("request");
-  link.probe();
+  link.request_echo();
   while (!messages.empty() && link.receive(messages.substr(0, chunk_size)))
     messages.remove_prefix(std::min(chunk_size, messages.size()));
   Bytes seen = link.take_all();

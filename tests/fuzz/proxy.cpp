@@ -1,9 +1,9 @@
-// Fuzzes what a proxy reads from a node: the frames of a stream, and the response of /readyz.
+// Fuzzes what a proxy reads from a node: the frames of a stream, and the answers to probes.
 #include <algorithm>
 
 #include "base/check.hpp"
 #include "fuzz/fuzz_input.hpp"
-#include "proxy/check_result.hpp"
+#include "proxy/fake_link.hpp"
 #include "proxy/frames.hpp"
 #include "proxy/stream.hpp"
 
@@ -35,12 +35,15 @@ void fuzz_frames(fuzz::FuzzInput& input) {
   KV_CHECK(hello_in(whole.second).sent <= 200, "the next node must get a valid hello");
 }
 
-void fuzz_readiness(BytesView response) {
-  const CheckResult result = parse_readiness(response, /*is_final=*/true).value();
+void fuzz_answer(BytesView bytes) {
+  FakeLink link;
+  link.start(/*is_probed=*/true, [](Instant) {}, {});
+  link.on_connected({});
+  link.on_input(bytes, {});
+  const CheckResult result = link.result().value_or(CheckResult{});
   KV_CHECK(std::ranges::all_of(result.detail, [](char c) { return c >= ' ' && c <= '~'; }),
            "a reason must be printable");
-  KV_CHECK(!result.offer || wire::parse_stream_offer(to_text(*result.offer)) == result.offer,
-           "an offer must survive its encoding");
+  KV_CHECK(link.next_round({}).sample.delay >= Duration{}, "a delay must not be negative");
 }
 
 }  // namespace
@@ -48,7 +51,6 @@ void fuzz_readiness(BytesView response) {
 
 int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
   kvcluster::fuzz::FuzzInput input(data, size);
-  input.flag() ? kvcluster::proxy::fuzz_frames(input)
-               : kvcluster::proxy::fuzz_readiness(input.rest());
+  input.flag() ? kvcluster::proxy::fuzz_frames(input) : kvcluster::proxy::fuzz_answer(input.rest());
   return 0;
 }

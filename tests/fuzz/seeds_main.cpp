@@ -14,6 +14,7 @@
 #include "wire/link.hpp"
 #include "wire/peer_frame.hpp"
 #include "wire/peer_hello.hpp"
+#include "wire/probe_report.hpp"
 #include "wire/random_peer_message.hpp"
 #include "wire/resp_encoder.hpp"
 #include "wire/stream_protocol.hpp"
@@ -113,10 +114,14 @@ void add_stream_seeds(SeedWriter& seeds) {
   seeds.put("proxy", "\1\3", frames);
   Bytes messages;
   using enum wire::LinkMessage;
-  for (const auto kind : {kOpen, kWindow, kProbe, kEcho, kEnd, kReset, kData})
+  for (const auto kind : {kOpen, kWindow, kEchoRequest, kEcho, kBusy, kEnd, kReset, kData})
     wire::encode(kind, 2, frames.size(), messages);
   seeds.put("link", "\3", messages + frames);
-  seeds.put("proxy", "\2", "HTTP/1.1 503 No\r\nKvcluster-Streams: 1 ab -7 9\r\n\r\nno leader\n");
+  const Bytes report = encode(
+      wire::ProbeReport{.problem = "no leader", .offer = wire::StreamOffer{"ab", 7, Index(9)}});
+  Bytes header;
+  wire::encode(kReport, 0, report.size(), header);
+  seeds.put("proxy", "\2", header + report);
 }
 
 void add_tag_seeds(SeedWriter& seeds) {

@@ -12,6 +12,8 @@ namespace {
 
 // Unauthenticated clients are evicted first if they use more than 1/4 of the client memory limit.
 constexpr std::size_t kUnauthenticatedShare = 4;
+// The probes of this many proxies take most of a core.
+constexpr std::size_t kMaxUnusedLinks = 2048;
 
 }  // namespace
 
@@ -27,6 +29,27 @@ bool Clients::close_unused_links() {
     if (link.is_unused()) link.close();
   }
   return has_closed;
+}
+
+// A link without channels needs no login, so one address must not displace the others.
+void Clients::make_room_for_link() {
+  if (links_.size() < kMaxUnusedLinks) return;
+  ConnectionsByAddress unused;
+  std::size_t count = 0;
+  for (const auto& [id, link] : links_) {
+    if (!link.is_unused()) continue;
+    unused.add(id, link.source());
+    ++count;
+  }
+  if (count < kMaxUnusedLinks) return;
+  const std::string& address = unused.top_address();
+  const std::string detail =
+      fmt::format("closed one of the {} idle proxy links from this address", unused.count(address));
+  parts_.stats.limit_hits.add(
+      {.limit = LimitKind::kConnectionShare, .detail = detail, .address = address});
+  std::ranges::find_if(links_, [&](const auto& each) {
+    return each.second.is_unused() && each.second.source() == address;
+  })->second.close();
 }
 
 // One authenticated client may exceed the shared client memory limit by up to

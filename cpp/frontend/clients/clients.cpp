@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <chrono>
 
+#include "base/delay_comparison.hpp"
 #include "base/mutant.hpp"
 #include "frontend/commands/local_commands.hpp"
 #include "frontend/reports/setting_checks.hpp"
@@ -175,6 +176,7 @@ void Clients::close_killed() {
 void Clients::become_link(ConnectedClient& client) {
   const std::uint64_t id = client.connection.client().id;
   const Instant opened_at = client.last_input_at;
+  make_room_for_link();
   links_.try_emplace(id, *this, static_cast<ClientHost&>(*this), std::move(client.socket),
                      opened_at);
   by_address_.remove(id, client.address);
@@ -191,6 +193,12 @@ void Clients::poll_links(Instant now) {
     link.poll();
   }
   std::erase_if(links_, [](const auto& each) { return each.second.is_finished(); });
+}
+
+void Clients::announce_busy() {
+  if (view_.now() < next_busy_announcement_) return;
+  next_busy_announcement_ = view_.now() + kStallDelay / 2;
+  for (auto& [id, link] : links_) link.announce_busy();
 }
 
 // --- the event loop ---
@@ -279,6 +287,7 @@ void Clients::complete(replica::Completion&& completion) {
   if (completion.id == PasswordHistory::kRequestId) return passwords_.writes().complete(completion);
   if (completion.id == EvictionArguments::kRequestId)
     return arguments_.writes().complete(completion);
+  if (completion.id == ProbeReporter::kRequestId) return probes_.complete(completion);
   if (id == 0) return parts_.pops.complete(completion);
   if (completion.outcome != replica::Completion::Outcome::kReplied)
     outages_.on_request_failed(completion, client_wait(id));
@@ -377,6 +386,7 @@ void Clients::close_all() {
   parts_.pops.forget_request();
   passwords_.writes().forget_request();
   arguments_.writes().forget_request();
+  probes_.forget_request();
   for (const auto& [id, client] : clients_) {
     client->connection.on_node_failed();
     client->socket->close_after_flush();

@@ -28,6 +28,7 @@
 #include "frontend/clients/client_log.hpp"
 #include "frontend/clients/connections_by_address.hpp"
 #include "frontend/clients/outage_handler.hpp"
+#include "frontend/clients/probe_reporter.hpp"
 #include "frontend/clients/proxy_link.hpp"
 #include "frontend/clients/rdb_transfers.hpp"
 #include "frontend/clients/subscribers.hpp"
@@ -58,6 +59,8 @@ class Clients final : public node::Clients, ClientHost {
   // Admits a stream of a ProxyLink, or returns the last output for it.
   [[nodiscard]] std::optional<Bytes> refusal_for(const std::string& remote,
                                                  const std::string& source);
+  // Returns the answer to a probe on a ProxyLink.
+  [[nodiscard]] Bytes probe_report() { return probes_.report(client_check(), drain_.has_value()); }
   // Receives all unconsumed input, and returns the number of bytes consumed.
   [[nodiscard]] std::size_t on_input(std::uint64_t id, BytesView bytes);
   // Called when the client has hung up and no input awaits another on_input().
@@ -77,6 +80,9 @@ class Clients final : public node::Clients, ClientHost {
   [[nodiscard]] Instant next_poll() const;
   // Records the time and announces any leader change. Called before each batch of completions.
   void begin_replies();
+  // Tells the proxies that long work delays the answers to their probes. May be called from within
+  // any other method.
+  void announce_busy();
   // These update the statistics of LATENCY, INFO and /metrics.
   void record_iteration(Instant begin, Instant end);
   void record_wal_sync(Duration elapsed);
@@ -118,6 +124,8 @@ class Clients final : public node::Clients, ClientHost {
   std::function<void()> on_stop_accepting = [] {};
   // Returns the error with which to reject a client at this host:port, or "" to admit it.
   std::function<BytesView(const std::string&)> denial_for = [](auto&) { return BytesView(); };
+  // Returns how the node verifies TLS clients, or "" if it has no TLS.
+  std::function<BytesView()> client_check = [] { return BytesView(); };
 
  private:
   // How often unauthenticated connections are checked for the handshake timeout.
@@ -152,6 +160,7 @@ class Clients final : public node::Clients, ClientHost {
   void close_at_limit(ConnectedClient& client, LimitKind limit, BytesView detail);
   // Returns false if there are none.
   bool close_unused_links();
+  void make_room_for_link();
   [[nodiscard]] bool is_over_memory_limit();
   void evict_largest();
   void evict_to_fit(std::uint64_t id, const kv::Reply& reply);
@@ -164,6 +173,7 @@ class Clients final : public node::Clients, ClientHost {
   ClientLog log_;
   PasswordHistory passwords_;
   EvictionArguments arguments_;
+  ProbeReporter probes_{parts_};
   WaitingClients waiting_{*this, parts_};
   RdbTransfers rdb_transfers_{*this, view_, parts_.stats.limit_hits};
   Subscribers subscribers_{
@@ -180,6 +190,7 @@ class Clients final : public node::Clients, ClientHost {
   std::uint64_t oversized_client_ = 0;          // caches the search in is_over_memory_limit()
   std::vector<std::uint64_t> unauthenticated_;  // oldest first; may contain outdated IDs
   Instant next_link_check_{};
+  Instant next_busy_announcement_{};
   Instant next_handshake_check_ = Instant::max();
   std::set<std::pair<Instant, std::uint64_t>> paused_;  // by the time at which they resume
   // The batch may still contain requests of a closed connection, so the node learns of the close

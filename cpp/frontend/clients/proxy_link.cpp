@@ -10,7 +10,7 @@
 namespace kvcluster::frontend {
 namespace {
 
-// A proxy closes its unused link sooner, so no new stream meets this timeout.
+// A proxy probes or closes its unused link sooner, so no new stream meets this timeout.
 constexpr int kMaxUnusedChecks = 3;
 // A closing stream loses its remaining output if the client reads nothing for this long.
 constexpr Duration kStreamCloseTimeout = std::chrono::seconds(2);
@@ -184,31 +184,37 @@ ProxyLink::ProxyLink(Clients& clients, ClientHost& host, std::unique_ptr<Socket>
       socket_(std::move(socket)),
       heard_at_(opened_at) {
   socket_->set_limits(kWindowBytes, Duration::zero());
-  socket_->shorten_send_queue();
+  socket_->become_link();
   socket_->set_flow(Flow::kBuffering);  // so that each flush ends with on_drained()
 }
 
 // The whole input is decoded first, so that a hang-up is known before the commands in front of it.
 void ProxyLink::on_input(BytesView bytes) {
   const Instant now = clients_.parts().view.now();
-  probe_if_delayed(now);
+  request_echo_if_delayed(now);
   heard_at_ = now;
   is_reading_ = true;
   const Status status = receive(bytes);
   is_reading_ = false;
   if (!status) return close();
+  if (std::exchange(is_report_due_, false)) {
+    unused_checks_ = 0;
+    answer_probe(clients_.probe_report());
+  }
   if (has_backlog() && !std::exchange(is_paused_, true)) socket_->set_flow(Flow::kPaused);
   poll();
 }
 
-void ProxyLink::probe_if_delayed(Instant now) {
+void ProxyLink::request_echo_if_delayed(Instant now) {
   if (!clients_.parts().view.service().may_be_retransmitted(heard_at_, now)) return;
   delayed_since_ = heard_at_;
-  probe();
+  request_echo();
 }
 
 void ProxyLink::on_open(std::uint64_t id) {
   unused_checks_ = 0;
+  if (socket_ && !socket_->denial().empty())
+    return refuse(id, fmt::format("-{}\r\n", socket_->denial()));
   if (const auto refusal = clients_.refusal_for(remote_, source_)) return refuse(id, *refusal);
   auto socket = std::make_unique<Stream>(*this, id);
   Stream& accepted = *socket;
@@ -236,6 +242,14 @@ void ProxyLink::on_drained() {
   if (std::exchange(is_paused_, false)) socket_->set_flow(Flow::kBuffering);
 }
 
+// The socket's output consists of whole messages.
+void ProxyLink::announce_busy() {
+  if (!socket_ || !is_probed_) return;
+  if (socket_->output().size() < kWindowBytes)
+    encode(wire::LinkMessage::kBusy, 0, 0, socket_->output().tail());
+  socket_->send_now();
+}
+
 void ProxyLink::close() {
   socket_.reset();
   reset_channels();
@@ -257,10 +271,10 @@ void ProxyLink::poll() {
   }
 }
 
-// An early probe lets the next input run at once, even if its client then hangs up.
+// An early echo lets the next input run at once, even if its client then hangs up.
 void ProxyLink::check(Instant now) {
   if (size() == 0 && ++unused_checks_ >= kMaxUnusedChecks) close();
-  if (socket_ && !awaits_echo()) probe_if_delayed(now);
+  if (socket_ && !awaits_echo()) request_echo_if_delayed(now);
   const std::uint64_t rules = clients_.parts().access.login_rules();
   const bool checks_logins = std::exchange(login_rules_, rules) != rules;
   for (const std::uint64_t id : ids()) {

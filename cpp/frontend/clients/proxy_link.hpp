@@ -3,7 +3,7 @@
 //
 // The kernel reports the hang-up of a direct connection ahead of its input, but on a link it is a
 // later message. If a fault may have delayed the input, the node therefore runs none of it until
-// the proxy has echoed a probe. The clients that have hung up by then have abandoned their writes.
+// the proxy has sent an echo. The clients that have hung up by then have abandoned their writes.
 //
 // Thread-safety: none.
 #pragma once
@@ -31,6 +31,7 @@ class ProxyLink final : public wire::Link {
   // The events of `socket`.
   void on_input(BytesView bytes);
   void on_drained();
+  void announce_busy();
   // Closes the connection. The channels still deliver the input that has arrived.
   void close();
   // Closes the connection without any event.
@@ -41,6 +42,7 @@ class ProxyLink final : public wire::Link {
   [[nodiscard]] bool needs_poll() const { return !due_.empty(); }
   // Enforces the timeouts.
   void check(Instant now);
+  [[nodiscard]] const std::string& source() const { return source_; }
   [[nodiscard]] bool is_finished() const { return socket_ == nullptr && size() == 0; }
   [[nodiscard]] bool is_unused() const { return socket_ != nullptr && size() == 0 && !is_reading_; }
 
@@ -50,7 +52,8 @@ class ProxyLink final : public wire::Link {
   void on_output() override;
   void on_open(std::uint64_t id) override;
   void on_stop() override;
-  void probe_if_delayed(Instant now);
+  void on_probe() override { is_probed_ = is_report_due_ = true; }
+  void request_echo_if_delayed(Instant now);
   [[nodiscard]] Stream* stream(std::uint64_t id) const;
 
   Clients& clients_;
@@ -62,9 +65,11 @@ class ProxyLink final : public wire::Link {
   std::vector<std::uint64_t> due_;   // the channels for poll()
   std::vector<std::uint64_t> held_;  // the channels that wait for the echo
   Instant heard_at_;
-  Instant delayed_since_{};        // heard_at_ before the latest probe
+  Instant delayed_since_{};        // heard_at_ before the latest request for an echo
   std::uint64_t login_rules_ = 0;  // AccessControl::login_rules() at the last check()
   int unused_checks_ = 0;
+  bool is_probed_ = false;
+  bool is_report_due_ = false;
   bool is_stopping_ = false;
   bool is_reading_ = false;
   bool is_paused_ = false;

@@ -30,8 +30,9 @@ enum class ReplyKind : std::uint8_t {
 // A request id consists of the connection id and the low 24 bits of the reply number.
 inline constexpr unsigned kReplyNumberBits = 24;
 inline constexpr std::uint64_t kReplyNumberMask = (std::uint64_t{1} << kReplyNumberBits) - 1;
-// Of the request IDs of connection 0, this one has no receiver, and OwnWrites uses the next two.
-inline constexpr std::uint64_t kUnawaitedRequestId = kReplyNumberMask - 2;
+// Of the request IDs of connection 0, this one has no receiver. ProbeReporter uses the next one,
+// and OwnWrites the last two.
+inline constexpr std::uint64_t kUnawaitedRequestId = kReplyNumberMask - 3;
 [[nodiscard]] constexpr std::uint64_t connection_of(std::uint64_t request_id) {
   return request_id >> kReplyNumberBits;
 }

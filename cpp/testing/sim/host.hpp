@@ -348,7 +348,10 @@ class Host final : public PeerHandler,
   void on_iteration(const replica::Replica& replica) override;
   void on_trace(const std::vector<raft::Trace>& trace, const raft::Core& core) override;
   void on_progress() override;
-  void on_busy() override { world_.coverage.hit(Path::kBusyAnnounced); }
+  void on_busy() override {
+    world_.coverage.hit(Path::kBusyAnnounced);
+    frontend_->clients().announce_busy();
+  }
   // replica::EntryObserver
   void on_evaluated(raft::EntryId entry, const kv::DryRun& dry_run,
                     const kv::Reply& reply) override;

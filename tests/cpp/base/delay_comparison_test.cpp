@@ -53,6 +53,7 @@ TEST_F(DelayComparisonTest, NodeIsSlowAfterEightLateRoundsUntilTheyAreOld) {
   add(1, {50ms});
   add(25, {1ms});
   EXPECT_TRUE(delays_.is_slow(1));
+  EXPECT_EQ(delays_.late_rounds(1), 8U);
   add(1, {1ms});
   EXPECT_FALSE(delays_.is_slow(1));
 }

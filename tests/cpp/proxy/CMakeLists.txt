@@ -1,4 +1,4 @@
 kv_test(proxy
-  SOURCES check_result_test.cpp cluster_choice_test.cpp node_chooser_test.cpp proxy_test.cpp
+  SOURCES cluster_choice_test.cpp node_chooser_test.cpp prober_test.cpp proxy_test.cpp
           stream_test.cpp
   DEPENDS proxy)

@@ -24,27 +24,25 @@ class ClusterChoiceTest : public ::testing::Test {
  protected:
   void check(NodeIndex node, const char* cluster) {
     CheckResult result{cluster == kDown ? Outcome::kRefused : Outcome::kPassed, "reason", now};
-    for (const std::string& line : chooser.on_client_port(node, result, now)) log.push_back(line);
     if (cluster != kDown && *cluster != 0) result.offer = wire::StreamOffer{cluster, 1, Index(1)};
-    for (const std::string& line : chooser.on_readiness(node, result, now)) log.push_back(line);
+    for (const std::string& line : chooser.on_result(node, result, now)) log.push_back(line);
   }
   // Returns the node in use after a long time. The nodes without an argument are down.
   std::optional<NodeIndex> run(const std::array<const char*, 5>& clusters) {
-    for (const Instant end = now + 2 * kLongOutage; now < end; now += kCheckInterval) {
+    for (const Instant end = now + 2 * kLongOutage; now < end; now += kProbeInterval) {
       for (NodeIndex node = 0; node < clusters.size(); ++node) check(node, clusters[node]);
     }
     return chooser.node_in_use();
   }
 
   Instant now{std::chrono::seconds(100)};
-  NodeChooser chooser{{{{"a", 1}, 2}, {{"b", 1}, 2}, {{"c", 1}, 2}, {{"d", 1}, 2}, {{"e", 1}, 2}},
-                      now};
+  NodeChooser chooser{{{"a", 1}, {"b", 1}, {"c", 1}, {"d", 1}, {"e", 1}}, now};
   LogLines log;
 };
 
 TEST_F(ClusterChoiceTest, FirstChoiceWaitsForEveryNode) {
   for (NodeIndex node = 0; node < 4; ++node) check(node, kOriginal);
-  now += kCheckTimeout;
+  now += kConnectTimeout;
   check(0, kOriginal);
   EXPECT_FALSE(chooser.has_started());
   EXPECT_TRUE(log.empty());
@@ -55,7 +53,7 @@ TEST_F(ClusterChoiceTest, FirstChoiceWaitsForEveryNode) {
 TEST_F(ClusterChoiceTest, NewProxyPrefersTheClusterWithMostNodes) {
   EXPECT_EQ(run({kOther, kOriginal, kOriginal}), 1);
   EXPECT_EQ(chooser.usable_nodes(), 2);
-  EXPECT_THAT(chooser.problem(0), HasSubstr("but the proxy serves aaaa"));
+  EXPECT_THAT(chooser.state(0), HasSubstr("but the proxy serves aaaa"));
 }
 
 TEST_F(ClusterChoiceTest, NewProxyPrefersARecoveredClusterAndStaysWithIt) {
@@ -92,7 +90,7 @@ TEST_F(ClusterChoiceTest, RecoveredClusterIsFollowedAndNeverLeftForItsPredecesso
   EXPECT_EQ(run({kOriginal, kOriginal, kOriginal}), 0);
   EXPECT_EQ(run({kDown, kDown, kRecovered}), 2);
   EXPECT_EQ(run({kOriginal, kOriginal, kDown}), 2);
-  EXPECT_THAT(chooser.problem(0), HasSubstr("'kvcluster recover' has replaced its cluster"));
+  EXPECT_THAT(chooser.state(0), HasSubstr("'kvcluster recover' has replaced its cluster"));
   EXPECT_EQ(run({kOriginal, kOriginal, kOriginal}), std::nullopt);
   EXPECT_EQ(run({kRecovered, kRecoveredTwice, kRecovered}), 1);
 }

@@ -10,6 +10,7 @@ namespace kvcluster::proxy {
 namespace {
 
 using std::chrono::milliseconds;
+using std::chrono::minutes;
 using std::chrono::seconds;
 using ::testing::Contains;
 using ::testing::ElementsAre;
@@ -17,52 +18,59 @@ using ::testing::HasSubstr;
 using ::testing::IsEmpty;
 
 struct Behavior {
-  Outcome readiness;
-  Outcome client_port;
+  Outcome outcome;
+  Duration delay{};
+  bool do_reads_hang = false;
+  bool is_loaded = false;
+  bool is_probed = true;
 };
-constexpr Behavior kReady{Outcome::kPassed, Outcome::kPassed};
-constexpr Behavior kLeaderless{Outcome::kNotReady, Outcome::kPassed};
-constexpr Behavior kKilled{Outcome::kRefused, Outcome::kRefused};
-constexpr Behavior kDeadHost{Outcome::kUnreachable, Outcome::kUnreachable};
-constexpr Behavior kFrozen{Outcome::kUnanswered, Outcome::kPassed};
-constexpr Behavior kBlockedHttp{Outcome::kUnreachable, Outcome::kPassed};
-constexpr Behavior kBlockedClients{Outcome::kPassed, Outcome::kUnreachable};
+constexpr Behavior kReady{Outcome::kPassed};
+constexpr Behavior kLeaderless{.outcome = Outcome::kNotReady, .do_reads_hang = true};
+constexpr Behavior kLagging{Outcome::kNotReady};
+constexpr Behavior kHungDisk{.outcome = Outcome::kPassed, .do_reads_hang = true};
+constexpr Behavior kSlow{Outcome::kPassed, milliseconds(60)};
+constexpr Behavior kLoaded{
+    .outcome = Outcome::kPassed, .delay = milliseconds(60), .is_loaded = true};
+constexpr Behavior kFrozen{Outcome::kUnanswered};
+constexpr Behavior kKilled{.outcome = Outcome::kRefused, .is_probed = false};
+constexpr Behavior kOld{.outcome = Outcome::kPassed, .is_probed = false};
+constexpr Behavior kOldWithoutHttp{.outcome = Outcome::kRejected, .is_probed = false};
 
-// Checks three nodes as the program does. A check that gets no answer ends after its timeout.
+// Reports on three nodes as the Prober does.
 class NodeChooserTest : public ::testing::Test {
  protected:
-  void run(std::array<Behavior, 3> nodes, Duration length) {
+  void run(std::array<Behavior, 3> nodes, Duration length = kProbeInterval) {
     for (const Instant end = now + length; now < end;) {
-      now += kCheckInterval;
-      for (NodeIndex node = 0; node < nodes.size(); ++node) {
-        if (const auto result = check(pending[node][0], nodes[node].client_port))
-          record(chooser.on_client_port(node, *result, now));
-        if (const auto result = check(pending[node][1], nodes[node].readiness))
-          record(chooser.on_readiness(node, *result, now));
+      now += kProbeInterval;
+      Measurements round;
+      for (NodeIndex index = 0; index < nodes.size(); ++index) {
+        const Behavior& node = nodes[index];
+        const bool is_silent = node.outcome == Outcome::kUnanswered;
+        Duration& wait = waits[index];
+        wait = is_silent || node.do_reads_hang ? wait + kProbeInterval : Duration{};
+        if (!is_silent || wait > kStallDelay)
+          record(chooser.on_result(index, {node.outcome, reason, now}, now));
+        if (!node.is_probed) continue;
+        round[index] = {{node.delay + wait, node.is_loaded, wait <= kStallDelay},
+                        is_silent ? wait : Duration{},
+                        milliseconds(index)};
       }
+      record(chooser.on_round(round, is_pinned, now));
     }
-  }
-
-  std::optional<CheckResult> check(std::optional<CheckResult>& running, Outcome outcome) const {
-    const bool hangs = outcome == Outcome::kUnreachable || outcome == Outcome::kUnanswered;
-    CheckResult next{outcome, reason, now};
-    if (!running && !hangs) return next;
-    if (!running) running = next;
-    if (now - running->started_at < kCheckTimeout) return std::nullopt;
-    return std::exchange(running, hangs ? std::optional(next) : std::nullopt);
   }
 
   void record(const LogLines& lines) { log.insert(log.end(), lines.begin(), lines.end()); }
 
   void start_on_first_node() {
-    run({kReady, kReady, kReady}, seconds(2));
+    run({kReady, kReady, kReady}, seconds(10));
     ASSERT_EQ(chooser.node_in_use(), 0);
     log.clear();
   }
 
   Instant now{seconds(100)};
-  NodeChooser chooser{{{{"a", 1}, 101}, {{"b", 1}, 101}, {{"c", 1}, 101}}, now};
-  std::array<std::array<std::optional<CheckResult>, 2>, 3> pending;
+  NodeChooser chooser{{{"a", 1}, {"b", 1}, {"c", 1}}, now};
+  std::array<Duration, 3> waits{};
+  bool is_pinned = false;
   std::string reason = "reason";
   std::vector<std::string> log;
 };
@@ -70,111 +78,150 @@ class NodeChooserTest : public ::testing::Test {
 TEST_F(NodeChooserTest, WaitsBrieflyForThePreferredNode) {
   for (const NodeIndex node : {NodeIndex{2}, NodeIndex{0}}) {
     EXPECT_FALSE(chooser.has_started());
-    record(chooser.on_client_port(node, {}, now));
-    record(chooser.on_readiness(node, {}, now));
+    record(chooser.on_result(node, {}, now));
   }
   EXPECT_THAT(log, ElementsAre("node c:1 is ready", "node a:1 is ready", "using node a:1"));
 }
 
-TEST_F(NodeChooserTest, DeadHostDoesNotDelayTheStart) {
-  run({kDeadHost, kReady, kReady}, kCheckInterval);
+TEST_F(NodeChooserTest, FrozenNodeDoesNotDelayTheStart) {
+  run({kFrozen, kReady, kReady}, milliseconds(250));
   EXPECT_EQ(chooser.node_in_use(), 1);
 }
 
 TEST_F(NodeChooserTest, StartsWithoutANodeIfAllAreDown) {
-  run({kKilled, kKilled, kKilled}, kCheckInterval);
+  run({kKilled, kKilled, kKilled});
   EXPECT_TRUE(chooser.has_started());
   EXPECT_FALSE(chooser.node_in_use());
-  run({kKilled, kKilled, kReady}, kCheckInterval);
+  EXPECT_THAT(log, Contains(HasSubstr("warning: the client port a:1 does not answer")));
+  run({kKilled, kKilled, kReady});
   EXPECT_EQ(chooser.node_in_use(), 2);
 }
 
-TEST_F(NodeChooserTest, UsesABlockedNodeAtTheStartAndStays) {
-  run({kBlockedHttp, kBlockedHttp, kBlockedHttp}, kCheckInterval + kCheckTimeout);
+TEST_F(NodeChooserTest, DoesNotPreferAnUpgradedNode) {
+  run({kOld, kReady, kReady}, seconds(30));
   EXPECT_EQ(chooser.node_in_use(), 0);
-  EXPECT_THAT(log, Contains(HasSubstr("warning: the HTTP port a:101 does not answer")));
-  run({kBlockedHttp, kBlockedHttp, kBlockedHttp}, seconds(30));
-  EXPECT_EQ(chooser.moves(), 0);
+}
+
+TEST_F(NodeChooserTest, UsesANodeThatCannotBeCheckedAsTheLastResort) {
+  run({kOldWithoutHttp, kOldWithoutHttp, kOldWithoutHttp}, seconds(30));
+  EXPECT_EQ(chooser.node_in_use(), 0);
+  EXPECT_FALSE(chooser.reaches_no_node(now));
+  run({kFrozen, kOldWithoutHttp, kOldWithoutHttp}, seconds(2));
+  EXPECT_EQ(chooser.node_in_use(), 1);
+  run({kReady, kOldWithoutHttp, kOldWithoutHttp}, seconds(2));
+  EXPECT_EQ(chooser.node_in_use(), 0);
+}
+
+TEST_F(NodeChooserTest, KnowsTheShortestRoundTrips) {
+  EXPECT_FALSE(chooser.shortest_round_trip(2));
+  start_on_first_node();
+  EXPECT_EQ(chooser.shortest_round_trip(2), milliseconds(2));
 }
 
 TEST_F(NodeChooserTest, ElectionMovesNothing) {
   start_on_first_node();
-  run({kLeaderless, kReady, kDeadHost}, milliseconds(750));
-  run({kLeaderless, kLeaderless, kDeadHost}, seconds(30));
-  run({kLeaderless, kReady, kDeadHost}, milliseconds(750));
-  run({kReady, kReady, kDeadHost}, seconds(5));
+  run({kLeaderless, kHungDisk, kKilled}, milliseconds(750));
+  run({kLeaderless, kLeaderless, kKilled}, seconds(30));
+  run({kLeaderless, kReady, kKilled}, 2 * kProbeInterval);
+  run({kReady, kReady, kKilled}, seconds(5));
   EXPECT_EQ(chooser.moves(), 0);
 }
 
 TEST_F(NodeChooserTest, LeavesANodeThatIsNotReadyForASecondAndDoesNotReturn) {
   start_on_first_node();
-  run({kLeaderless, kReady, kReady}, milliseconds(1250));
-  EXPECT_EQ(chooser.node_in_use(), 1);
+  run({kLagging, kReady, kReady}, milliseconds(990));
+  EXPECT_EQ(chooser.node_in_use(), 0);
+  run({kLagging, kReady, kReady}, milliseconds(180));
   EXPECT_THAT(log, Contains(HasSubstr("using node b:1 instead of a:1")));
   run({kReady, kReady, kReady}, seconds(30));
   EXPECT_EQ(chooser.node_in_use(), 1);
 }
 
-TEST_F(NodeChooserTest, LeavesARefusingNodeAtOnce) {
+TEST_F(NodeChooserTest, LeavesARefusingOrStoppingNodeAtOnce) {
   start_on_first_node();
-  run({kKilled, kReady, kReady}, kCheckInterval);
+  run({kKilled, kReady, kReady});
   EXPECT_EQ(chooser.node_in_use(), 1);
-  EXPECT_TRUE(chooser.is_refusing(0));
+  record(chooser.on_result(1, {.detail = "", .is_stopping = true}, now));
+  EXPECT_EQ(log.back(), "using node c:1 instead of b:1, which is not usable: it is stopping");
 }
 
 TEST_F(NodeChooserTest, PrefersTheNodeThatWasReadyLastDuringAnElection) {
   start_on_first_node();
   run({kReady, kLeaderless, kReady}, seconds(2));
-  run({kLeaderless, kLeaderless, kLeaderless}, kCheckInterval);
-  run({kKilled, kLeaderless, kLeaderless}, kCheckInterval);
+  run({kLeaderless, kLeaderless, kLeaderless});
+  run({kKilled, kLeaderless, kLeaderless});
   EXPECT_EQ(chooser.node_in_use(), 2);
 }
 
-TEST_F(NodeChooserTest, LeavesADeadLeaderAsSoonAsTheElectionEnds) {
+TEST_F(NodeChooserTest, LeavesAFrozenLeaderAsSoonAsTheElectionEnds) {
   start_on_first_node();
-  run({kDeadHost, kReady, kReady}, seconds(1));
-  run({kDeadHost, kLeaderless, kLeaderless}, seconds(1));
-  run({kDeadHost, kReady, kReady}, kCheckInterval);
+  run({kFrozen, kLeaderless, kLeaderless}, seconds(1));
+  EXPECT_EQ(chooser.node_in_use(), 0);
+  record(chooser.on_result(1, {}, now));
   EXPECT_EQ(chooser.node_in_use(), 1);
 }
 
-TEST_F(NodeChooserTest, OneSlowCheckClosesNothing) {
+TEST_F(NodeChooserTest, LeavesANodeWhoseReadsHang) {
   start_on_first_node();
-  run({kDeadHost, kReady, kReady}, kCheckInterval);
+  run({kHungDisk, kReady, kReady}, milliseconds(720));
+  EXPECT_THAT(log.back(), HasSubstr("of a:1, which is not usable: its reads have waited for 720"));
+}
+
+TEST_F(NodeChooserTest, ShortPauseMovesNothing) {
+  start_on_first_node();
+  run({kFrozen, kReady, kReady}, milliseconds(630));
   run({kReady, kReady, kReady}, seconds(5));
   EXPECT_EQ(chooser.moves(), 0);
 }
 
-TEST_F(NodeChooserTest, FailureOfTheProxysOwnNetworkClosesNothing) {
+TEST_F(NodeChooserTest, FailureOfTheProxysOwnNetworkMovesNothing) {
   start_on_first_node();
-  run({kDeadHost, kDeadHost, kDeadHost}, seconds(5));
-  run({kDeadHost, kReady, kReady}, milliseconds(750));
+  run({kFrozen, kFrozen, kFrozen}, seconds(5));
+  run({kFrozen, kReady, kReady}, 2 * kProbeInterval);
   run({kReady, kReady, kReady}, seconds(5));
   EXPECT_EQ(chooser.moves(), 0);
 }
 
-TEST_F(NodeChooserTest, LeavesAReadyNodeWhoseClientPortIsBlocked) {
+TEST_F(NodeChooserTest, LeavesASlowNodeForOneThatIsNotLate) {
   start_on_first_node();
-  run({kBlockedClients, kReady, kReady}, milliseconds(1250));
-  EXPECT_EQ(chooser.node_in_use(), 0);
-  run({kBlockedClients, kReady, kReady}, seconds(1));
-  EXPECT_EQ(chooser.node_in_use(), 1);
+  run({kSlow, kLoaded, kReady}, seconds(1));
+  EXPECT_THAT(log, Contains("using node c:1 instead of a:1, which is slow: it is often late, last "
+                            "by 60 ms"));
 }
 
-TEST_F(NodeChooserTest, LongOutageAllowsABlockedNodeButNoFrozenOne) {
+TEST_F(NodeChooserTest, StaysWithALoadedNodeAndInASlowCluster) {
   start_on_first_node();
-  run({kReady, kFrozen, kBlockedHttp}, seconds(5));
-  run({kLeaderless, kFrozen, kBlockedHttp}, seconds(9));
-  EXPECT_EQ(chooser.node_in_use(), 0);
-  run({kLeaderless, kFrozen, kBlockedHttp}, seconds(2));
-  EXPECT_EQ(chooser.node_in_use(), 2);
-  run({kReady, kFrozen, kBlockedHttp}, seconds(2));
-  EXPECT_EQ(chooser.node_in_use(), 0);
+  run({kLoaded, kReady, kReady}, seconds(30));
+  run({kSlow, kSlow, kSlow}, seconds(30));
+  EXPECT_THAT(log, IsEmpty());
+}
+
+TEST_F(NodeChooserTest, StaysForTenMinutesIfTheLoadFollows) {
+  start_on_first_node();
+  run({kSlow, kReady, kReady}, seconds(5));
+  run({kReady, kSlow, kReady}, minutes(10));
+  EXPECT_EQ(chooser.moves(), 1);
+  EXPECT_THAT(log,
+              Contains("stayed with slow node b:1, because the load has followed an earlier move")
+                  .Times(1));
+  run({kReady, kSlow, kReady}, seconds(2));
+  EXPECT_EQ(chooser.moves(), 2);
+}
+
+TEST_F(NodeChooserTest, ConnectionThatCannotMoveKeepsASlowNodeAndDelaysAStalledOne) {
+  start_on_first_node();
+  is_pinned = true;
+  run({kSlow, kReady, kReady}, seconds(30));
+  EXPECT_THAT(log, Contains("stayed with slow node a:1, because a move would close connections"));
+  run({kHungDisk, kReady, kReady}, milliseconds(1980));
+  EXPECT_EQ(chooser.moves(), 0);
+  run({kHungDisk, kReady, kReady});
+  EXPECT_EQ(chooser.moves(), 1);
 }
 
 TEST_F(NodeChooserTest, LeavesOnRequestOnlyForAUsableNode) {
   start_on_first_node();
-  run({kReady, kReady, kLeaderless}, kCheckInterval);
+  run({kReady, kReady, kLeaderless});
   EXPECT_THAT(chooser.leave({1}, "asks", now), IsEmpty());
   EXPECT_THAT(chooser.leave({}, "asks", now),
               ElementsAre("using node b:1 instead of a:1, which asks"));

@@ -17,13 +17,16 @@ using ::testing::EndsWith;
 using ::testing::HasSubstr;
 using wire::FrameKind;
 
-// Runs a proxy with three nodes, whose checks end at once. It starts on the first node.
+constexpr Duration kTestRound = milliseconds(250);
+
+// Runs a proxy with three nodes, whose probes end at once. It starts on the first node.
 class ProxyTest : public ::testing::Test, Ports {
  protected:
   struct Node {
     Outcome readiness = Outcome::kPassed;
     Outcome client_port = Outcome::kPassed;
     std::optional<wire::StreamOffer> offer = wire::StreamOffer{"c", 1, Index(5)};
+    Duration delay{};
   };
   struct Peer {
     ClientId id = 0;
@@ -38,17 +41,18 @@ class ProxyTest : public ::testing::Test, Ports {
 
   ProxyTest() { run(seconds(4)); }
 
-  void run(Duration length = kCheckInterval) {
+  void run(Duration length = kTestRound) {
     for (const Instant end = now + length; now < end;) {
-      now += kCheckInterval;
+      now += kTestRound;
+      Measurements round;
       for (NodeIndex index = 0; index < nodes.size(); ++index) {
         const Node& node = nodes[index];
-        CheckResult readiness{node.readiness, "reason", now};
-        if (node.readiness <= Outcome::kNotReady) readiness.offer = node.offer;
-        proxy.on_readiness(index, readiness, now);
-        proxy.on_client_port(index, {node.client_port, "reason", now}, now);
+        CheckResult result{node.readiness, "reason", now};
+        if (result.has_answer()) result.offer = node.offer;
+        proxy.on_result(index, result, now);
+        round[index].sample.delay = node.delay;
       }
-      proxy.tick(now);
+      proxy.tick(round, now);
       finish_connecting();
     }
   }
@@ -113,7 +117,7 @@ class ProxyTest : public ::testing::Test, Ports {
   std::vector<std::string> lines;
   std::size_t unsent = 0;
   bool is_wake_due = false;
-  Proxy proxy{{Bytes(16, 'p'), {{{"a", 1}, 2}, {{"b", 1}, 2}, {{"c", 1}, 2}}, 100}, *this, now};
+  Proxy proxy{{Bytes(16, 'p'), {{"a", 1}, {"b", 1}, {"c", 1}}, 100}, *this, now};
 
  private:
   Peer& open_peer(ClientId id) {
@@ -141,7 +145,6 @@ class ProxyTest : public ::testing::Test, Ports {
   [[nodiscard]] std::size_t unsent_bytes() const override { return unsent; }
   void close(ClientId id) override { open_peer(id).is_closed = true; }
   bool has_hung_up(ClientId id) override { return peers[id].has_hung_up; }
-  void check(NodeIndex /*node*/) override {}
   void log(std::string_view line) override { lines.emplace_back(line); }
 };
 
@@ -170,7 +173,7 @@ TEST_F(ProxyTest, CloseByALivingNodeIsFinalAndMovesNoOtherStream) {
   Peer& other = open();
   proxy.on_node_end(killed.id, now);
   signal(quitting, FrameKind::kEnd);
-  proxy.on_readiness(0, {Outcome::kPassed, "", now - milliseconds(1), nodes[0].offer}, now);
+  proxy.on_result(0, {Outcome::kPassed, "", now - milliseconds(1), nodes[0].offer}, now);
   EXPECT_FALSE(killed.is_closed) << "that check began before the close";
   run();
   EXPECT_TRUE(killed.is_closed && quitting.is_closed);
@@ -227,6 +230,35 @@ TEST_F(ProxyTest, FrozenNodeLosesItsConnectionsAtTheMove) {
   nodes[0].readiness = Outcome::kUnanswered;
   run(milliseconds(1500));
   EXPECT_EQ(peer.node, 1);
+}
+
+TEST_F(ProxyTest, SlowNodeMayAnswerAndDoesNotCountAsFailed) {
+  Peer& idle = open();
+  Peer& answered = open("b");
+  Peer& slow = open("b");
+  nodes[0].delay = milliseconds(100);
+  run(8 * kTestRound);
+  EXPECT_EQ(idle.node, 1);
+  EXPECT_EQ(answered.node, 0);
+  answer(answered, 2, "reply");
+  EXPECT_EQ(answered.node, 1);
+  run(milliseconds(500));
+  answer(slow, 1);
+  kill(1);
+  proxy.on_link_lost(slow.id, now);
+  run();
+  EXPECT_EQ(slow.node, 2);
+  EXPECT_EQ(hello_in(slow.to_node).fatal, 0U);
+}
+
+TEST_F(ProxyTest, PageNamesASlowNodeThatAConnectionCannotLeave) {
+  send(accept(), "hello", /*is_encrypted=*/true);
+  nodes[0].delay = milliseconds(100);
+  run(seconds(5));
+  const std::string page = status_text(proxy, {.limit = 5}, {}, {now, 0});
+  EXPECT_THAT(page, HasSubstr("Node a:1 is slow: it is often late, last by 100 ms.\n"));
+  EXPECT_THAT(page, HasSubstr("stayed with slow node a:1, because a move would close"));
+  EXPECT_THAT(metrics_text(proxy, {}, {}), HasSubstr("node_slow{node=\"a:1\"} 1\n"));
 }
 
 TEST_F(ProxyTest, ElectionTouchesNoConnection) {
@@ -621,8 +653,7 @@ TEST_F(ProxyTest, PageKeepsOutagesMovesAndClosesWithTheirTimes) {
 }
 
 TEST_F(ProxyTest, PageSaysThatNoWriteCanCommit) {
-  const auto result = parse_readiness("HTTP/1.1 200 OK\r\nKvcluster-Writes: stalled\r\n\r\n", true);
-  proxy.on_readiness(0, *result, now);
+  proxy.on_result(0, {.detail = "", .offer = nodes[0].offer, .are_writes_stalled = true}, now);
   EXPECT_THAT(status_text(proxy, {.limit = 5}, {}, {now, 0}), HasSubstr("No write can commit"));
   run();
   EXPECT_THAT(status_text(proxy, {.limit = 5}, {}, {now, 0}), HasSubstr("no write could commit"));

@@ -46,9 +46,13 @@ class RecordingLink final : public Link {
   ~RecordingLink() override { channels.clear(); }
 
   std::map<std::uint64_t, std::unique_ptr<RecordingChannel>> channels;
+  Bytes last_report;
+  int busy_messages = 0;
 
  private:
   void on_output() override {}
+  void on_report(BytesView report) override { last_report = report; }
+  void on_busy() override { ++busy_messages; }
   void on_open(std::uint64_t id) override {
     channels[id] = std::make_unique<RecordingChannel>(*this, id, nullptr);
   }

@@ -36,7 +36,7 @@ TEST_F(LinkTest, MessagesHaveAFixedEncoding) {
   RecordingChannel& channel = proxy.open();
   channel.send("ab");
   channel.end_output();
-  proxy.probe();
+  proxy.request_echo();
   proxy.close(channel);
   using namespace std::string_literals;
   EXPECT_EQ(proxy.take_all(),
@@ -148,7 +148,7 @@ TEST_F(LinkTest, ChannelLearnsThatAnEchoOvertakesItsOutput) {
   RecordingChannel& large = proxy.open();
   small.send("PING");
   large.send(Bytes(2 * Link::kWindowBytes, 'v'));
-  node.probe();
+  node.request_echo();
   ASSERT_TRUE(proxy.receive(node.take_all()));
   EXPECT_FALSE(small.was_overtaken);
   EXPECT_TRUE(large.was_overtaken);

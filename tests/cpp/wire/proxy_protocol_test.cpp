@@ -5,6 +5,7 @@
 #include <string>
 
 #include "wire/link.hpp"
+#include "wire/probe_report.hpp"
 #include "wire/recorded_encodings.hpp"
 #include "wire/stream_protocol.hpp"
 
@@ -52,8 +53,14 @@ TEST(ProxyProtocol, MessagesHaveTheirRecordedEncoding) {
   add_link_message("link-window-max", LinkMessage::kWindow, 300, Link::kMaxWindowBytes);
   add_link_message("link-end", LinkMessage::kEnd, 300, 0);
   add_link_message("link-reset", LinkMessage::kReset, 300, 0);
-  add_link_message("link-probe", LinkMessage::kProbe, 0, 0);
+  add_link_message("link-probe", LinkMessage::kEchoRequest, 0, 0);
   add_link_message("link-echo", LinkMessage::kEcho, 0, 0);
+  add_link_message("link-report", LinkMessage::kReport, 0, 40);
+  add_link_message("link-busy", LinkMessage::kBusy, 0, 0);
+  const ProbeReport report{
+      Duration(300), true, false, true, "no", StreamOffer{"ab", 7, Index(9)}, "x"};
+  encodings["probe-report"] = hex(encode(report));
+  EXPECT_EQ(decode_probe_report(encode(report) + "later"), report);
 
   auto recorded = recorded_encodings("proxy-protocol.txt");
   EXPECT_EQ(recorded.size(), encodings.size());

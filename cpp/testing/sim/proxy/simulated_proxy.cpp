@@ -4,8 +4,6 @@
 #include <utility>
 
 #include "base/check.hpp"
-#include "frontend/proxied/proxied_stream.hpp"
-#include "frontend/reports/status_json.hpp"
 #include "kv/codec/request_format.hpp"
 
 namespace kvcluster::sim {
@@ -21,14 +19,14 @@ SimulatedProxy::SimulatedProxy(World& world, const Hosts& hosts, std::uint8_t no
       link_(link),
       random_(random),
       order_(nodes),
-      routes_(nodes),
+      paths_(nodes),
       proxy_(make_options(), *this, now()) {
   soon([this] { tick(); });
 }
 
 // A client may keep its connection for longer.
 SimulatedProxy::~SimulatedProxy() {
-  for (const auto& link : links_) link->is_closed = true;
+  is_destroyed_ = true;
   for (const auto& [id, connection] : connections_) connection->channel_.reset();
 }
 
@@ -39,8 +37,7 @@ proxy::Proxy::Options SimulatedProxy::make_options() {
   proxy::Proxy::Options options{
       Bytes(kv::kProxyIdBytes, '\0'), {}, world_.profile.proxy_held_bytes};
   for (char& byte : options.id) byte = static_cast<char>(random_.next());
-  for (const std::uint8_t id : order_)
-    options.nodes.push_back({{fmt::format("node{}", id), 6379}, 6479});
+  for (const std::uint8_t id : order_) options.nodes.push_back({fmt::format("node{}", id), 6379});
   return options;
 }
 
@@ -58,7 +55,12 @@ void SimulatedProxy::log(std::string_view line) {
 void SimulatedProxy::shut_down() {
   log("stopping");
   proxy_.stop(now());
-  for (const auto& link : links_) link->announce_stop();
+  prober_.announce_stop();
+}
+
+void SimulatedProxy::stop() {
+  is_stopped_ = true;
+  for (NodeIndex node = 0; node < order_.size(); ++node) prober_.close_unused_links(node);
 }
 
 void SimulatedProxy::wake_soon() {
@@ -66,22 +68,30 @@ void SimulatedProxy::wake_soon() {
   world_.scheduler.call_at(now() + proxy::kWakeDelay, 0, [this] {
     is_wake_due_ = false;
     proxy_.on_wake(now());
-    if (accepts_clients() || !connections_.empty()) return;
-    stop();
-    close_unused_links();
+    if (!accepts_clients() && connections_.empty()) stop();
   });
 }
 
 void SimulatedProxy::end_input(ClientId client) { connections_.at(client)->channel_->end_output(); }
 
-// --- checks of the nodes ---
+// --- probes ---
 
 void SimulatedProxy::tick() {
   if (is_stopped_) return;
-  for (NodeIndex node = 0; node < routes_.size(); ++node) start_check(node);
-  proxy_.tick(now());
-  close_unused_links();
-  world_.scheduler.call_at(now() + proxy::kCheckInterval, 0, [this] { tick(); });
+  proxy_.tick(prober_.tick(now()), now());
+  world_.scheduler.call_at(now() + kProbeInterval, 0, [this] { tick(); });
+}
+
+// No simulated node runs version 0.8.0, so only a failing one ends a link without an answer.
+void SimulatedProxy::on_result(const proxy::Route& route, const proxy::CheckResult& result) {
+  if (result.outcome == Outcome::kRejected) prober_.probe_again(route.node);
+  if (!is_stopped_) proxy_.on_result(route.node, result, now());
+}
+
+std::shared_ptr<proxy::ProbedLink> SimulatedProxy::dial(const proxy::Route& route) {
+  auto link = std::make_shared<SharedLink>(*this, route.node);
+  if (!is_stopped_) soon([link] { link->connect(); });
+  return link;
 }
 
 // The kernel of a paused node accepts connections.
@@ -92,74 +102,36 @@ Outcome SimulatedProxy::try_port(NodeIndex node) const {
   return host.running() && host.frontend().is_accepting() ? Outcome::kPassed : Outcome::kRefused;
 }
 
-void SimulatedProxy::check(NodeIndex node) {
-  routes_[node].must_check_again = routes_[node].is_checking;
-  start_check(node);
-}
-
-void SimulatedProxy::start_check(NodeIndex node) {
-  if (std::exchange(routes_[node].is_checking, true)) return;
-  soon([this, node, started_at = now()] { finish_check(node, started_at); });
-}
-
-void SimulatedProxy::finish_check(NodeIndex node, Instant started_at) {
-  Host& host = host_of(node);
-  const Outcome port = try_port(node);
-  proxy::CheckResult readiness{host.running() ? Outcome::kUnanswered : port, "no answer",
-                               started_at};
-  if (port == Outcome::kUnreachable) readiness.outcome = port;
-  if (readiness.outcome == Outcome::kUnanswered && !host.paused()) {
-    const frontend::NodeView& view = host.frontend().clients().parts().view;
-    const auto reason = frontend::not_ready_reason(view);
-    readiness = {reason ? Outcome::kNotReady : Outcome::kPassed, reason.value_or(""), started_at,
-                 frontend::stream_offer(view)};
-  } else if (readiness.outcome != Outcome::kRefused && now() - started_at < proxy::kCheckTimeout) {
-    return world_.scheduler.call_at(now() + proxy::kCheckTimeout / 4, 0,
-                                    [this, node, started_at] { finish_check(node, started_at); });
-  }
-  routes_[node].is_checking = false;
-  proxy_.on_client_port(node, {port, "no answer", started_at}, now());
-  proxy_.on_readiness(node, std::move(readiness), now());
-  if (std::exchange(routes_[node].must_check_again, false)) start_check(node);
-}
-
 // --- connections to the nodes ---
 
 // An action at the moment of the recovery stays behind the delayed ones.
 void SimulatedProxy::over_link(NodeIndex node, std::function<void()> action) {
-  Route& link = routes_[node];
-  if (link.delayed == 0 && !is_down(node)) return action();
-  ++link.delayed;
-  world_.scheduler.call_at(link.down_until, 0, [&link, delayed = std::move(action)] {
-    --link.delayed;
+  Path& path = paths_[node];
+  if (path.delayed == 0 && !is_down(node)) return action();
+  ++path.delayed;
+  world_.scheduler.call_at(path.down_until, 0, [&path, delayed = std::move(action)] {
+    --path.delayed;
     delayed();
   });
 }
 
-// A stream joins an existing link even if that has failed, which the proxy cannot know.
 void SimulatedProxy::connect(ClientId client, NodeIndex node) {
   const std::shared_ptr<Connection> connection = connections_.at(client);
-  soon([this, connection, node, attempt = ++connection->attempts_] {
-    const bool has_link =
-        !links_.empty() && !links_.back()->is_closed && links_.back()->epoch == proxy_.epoch();
-    const Outcome outcome = has_link ? Outcome::kPassed : try_port(node);
-    if (connection->attempts_ != attempt || outcome == Outcome::kUnreachable) return;
-    if (outcome == Outcome::kPassed && !has_link) {
-      const auto link = links_.emplace_back(std::make_shared<SharedLink>(*this, node));
-      link->node = std::make_shared<ClientStream>(
-          world_, host_of(node), link_, Random(random_.next()), [this, weak = std::weak_ptr(link)] {
-            if (const auto owner = weak.lock()) on_readable(*owner);
-          });
-    }
-    if (outcome == Outcome::kPassed) {
-      connection->attached_at_ = now();
-      connection->link_ = links_.back();
-      connection->channel_ = std::make_unique<Channel>(*this, *links_.back(), connection->id_);
-      if (proxy_.is_stopping()) links_.back()->announce_stop();
-    }
-    proxy_.on_connected(connection->id_, {outcome, "refused", now()}, now());
-    read_client(*connection);
-  });
+  connection->link_ =
+      std::static_pointer_cast<SharedLink>(prober_.link_for({node}, proxy_.epoch(), now()));
+  connection->channel_ = std::make_unique<Channel>(*this, *connection->link_, client);
+  if (proxy_.is_stopping()) prober_.announce_stop();
+  connection->link_->await_connection(
+      [this, weak = std::weak_ptr(connection), attempt = ++connection->attempts_](Outcome outcome) {
+        const std::shared_ptr<Connection> waiting = weak.lock();
+        if (waiting && waiting->attempts_ == attempt) on_connected(*waiting, outcome);
+      });
+}
+
+void SimulatedProxy::on_connected(Connection& connection, Outcome outcome) {
+  if (outcome == Outcome::kPassed) connection.attached_at_ = now();
+  proxy_.on_connected(connection.id_, {outcome, "refused", now()}, now());
+  read_client(connection);
 }
 
 void SimulatedProxy::disconnect(ClientId client) {
@@ -169,23 +141,12 @@ void SimulatedProxy::disconnect(ClientId client) {
   connection.link_.reset();
 }
 
-void SimulatedProxy::close_unused_links() {
-  std::erase_if(links_, [this](const std::shared_ptr<SharedLink>& link) {
-    if (link->size() > 0) return false;
-    link->is_closed = true;
-    over_link(link->node_index, [node = link->node] {
-      if (!node->has_ended()) node->hang_up();
-    });
-    return true;
-  });
-}
-
 bool SimulatedProxy::maybe_fail_link(NodeIndex node) {
-  Route& link = routes_[node];
-  if (is_down(node) || link.delayed > 0 ||
+  Path& path = paths_[node];
+  if (is_down(node) || path.delayed > 0 ||
       !random_.chance(world_.profile.proxy_link_fault_permille, 1000))
     return false;
-  link.down_until = now() + random_duration(random_, std::chrono::seconds(6));
+  path.down_until = now() + random_duration(random_, std::chrono::seconds(6));
   return true;
 }
 
@@ -196,36 +157,74 @@ void SimulatedProxy::send_to_node(ClientId client, BytesView bytes) {
   connection.channel_->send(bytes);
 }
 
-void SimulatedProxy::SharedLink::on_output() {
-  if (is_closed || std::exchange(is_flush_due, true)) return;
-  proxy_.soon([self = shared_from_this()] { self->proxy_.flush(*self); });
+// --- the socket of a link ---
+
+// A request to an unreachable host is never answered.
+void SimulatedProxy::SharedLink::connect() {
+  const Outcome outcome = proxy_.try_port(index_);
+  if (is_closed() || outcome == Outcome::kUnreachable) return;
+  finish_connecting(outcome);
+  if (outcome == Outcome::kRefused) return on_closed(outcome, "refused", proxy_.now());
+  node_ = std::make_shared<ClientStream>(proxy_.world_, proxy_.host_of(index_), proxy_.link_,
+                                         Random(proxy_.random_.next()), [weak = weak_from_this()] {
+                                           if (const auto self = weak.lock()) self->on_readable();
+                                         });
+  on_connected(proxy_.now());
+  on_output();
 }
 
-void SimulatedProxy::flush(SharedLink& link) {
-  link.is_flush_due = false;
-  if (link.is_closed) return;
-  for (Bytes batch; !(batch = link.take_batch()).empty();) {
-    over_link(link.node_index, [node = link.node, batch] {
+void SimulatedProxy::SharedLink::await_connection(OnConnected done) {
+  waiting_.push_back(std::move(done));
+  if (has_connected()) finish_connecting(Outcome::kPassed);
+}
+
+void SimulatedProxy::SharedLink::finish_connecting(Outcome outcome) {
+  for (OnConnected& done : std::exchange(waiting_, {}))
+    proxy_.soon(std::bind_front(std::move(done), outcome));
+}
+
+void SimulatedProxy::SharedLink::reset_socket() {
+  finish_connecting(Outcome::kUnreachable);
+  if (!node_) return;
+  proxy_.over_link(index_, [node = node_] {
+    if (!node->has_ended()) node->hang_up();
+  });
+}
+
+void SimulatedProxy::SharedLink::on_output() {
+  if (proxy_.is_destroyed_ || !node_ || is_closed() || std::exchange(is_flush_due_, true)) return;
+  proxy_.soon([self = shared_from_this()] { self->flush(); });
+}
+
+void SimulatedProxy::SharedLink::flush() {
+  is_flush_due_ = false;
+  if (is_closed()) return;
+  std::size_t sent = 0;
+  for (Bytes batch; !(batch = take_batch()).empty(); sent += batch.size()) {
+    proxy_.over_link(index_, [node = node_, batch] {
       if (!node->has_ended()) node->write(batch);
     });
   }
-  const bool is_reset = maybe_fail_link(link.node_index) && random_.chance(1, 2);
-  if (is_reset) link.node->hang_up();  // as by a firewall, whose reset reaches the proxy only later
-  if (link.node->has_ended()) on_readable(link);
+  on_sent(sent);
+  const bool is_reset =
+      sent > kHeaderBytes && proxy_.maybe_fail_link(index_) && proxy_.random_.chance(1, 2);
+  if (is_reset) node_->hang_up();  // as by a firewall, whose reset reaches the proxy only later
+  if (node_->has_ended()) on_readable();
 }
 
-void SimulatedProxy::on_readable(SharedLink& link) {
-  over_link(link.node_index, [this, self = link.shared_from_this()] {
-    if (self->is_closed) return;
-    Bytes& received = self->node->received();
-    const bool is_cut = !received.empty() && maybe_fail_link(self->node_index);
-    const Bytes bytes = received.substr(0, is_cut ? random_.below(received.size()) : Bytes::npos);
+void SimulatedProxy::SharedLink::on_readable() {
+  proxy_.over_link(index_, [this, self = shared_from_this()] {
+    if (is_closed()) return;
+    Bytes& received = node_->received();
+    const bool is_cut = received.starts_with(static_cast<char>(wire::LinkMessage::kData)) &&
+                        proxy_.maybe_fail_link(index_);
+    const Bytes bytes =
+        received.substr(0, is_cut ? proxy_.random_.below(received.size()) : Bytes::npos);
     received.erase(0, bytes.size());
-    KV_CHECK(self->receive(bytes).has_value(), "a node has sent a malformed message on a link");
-    if (is_cut) return soon([this, self] { on_readable(*self); });
-    if (!self->node->has_ended()) return;
-    self->is_closed = true;
-    self->reset_channels();
+    if (!bytes.empty()) on_input(bytes, proxy_.now());
+    KV_CHECK(!is_closed(), "a node has sent a malformed message on a link");
+    if (is_cut) return proxy_.soon([self] { self->on_readable(); });
+    if (node_->has_ended()) on_closed(Outcome::kRejected, "connection closed", proxy_.now());
   });
 }
 
@@ -235,8 +234,8 @@ void SimulatedProxy::Channel::on_data(BytesView bytes) {
 }
 
 void SimulatedProxy::Channel::on_end() {
-  shared_.is_closed ? proxy_.proxy_.on_link_lost(client_, proxy_.now())
-                    : proxy_.proxy_.on_node_end(client_, proxy_.now(), is_final());
+  shared_.is_closed() ? proxy_.proxy_.on_link_lost(client_, proxy_.now())
+                      : proxy_.proxy_.on_node_end(client_, proxy_.now(), is_final());
 }
 
 // --- clients ---

@@ -1,4 +1,5 @@
-// Runs proxy::Proxy between simulated clients and nodes. It replaces kvproxy::ProxyServer.
+// Runs proxy::Proxy and proxy::Prober between simulated clients and nodes. It replaces
+// kvproxy::ProxyServer.
 //
 // The proxy is on the host of its clients, so no fault affects their connections to it. It reaches
 // a node unless that node is cut off, or their link has failed
@@ -13,13 +14,13 @@
 #include <memory>
 #include <vector>
 
+#include "proxy/prober.hpp"
 #include "proxy/proxy.hpp"
 #include "testing/sim/resp/resp_client.hpp"
-#include "wire/link.hpp"
 
 namespace kvcluster::sim {
 
-class SimulatedProxy final : proxy::Ports {
+class SimulatedProxy final : proxy::Ports, proxy::Prober::Ports {
  public:
   class Connection;
 
@@ -39,15 +40,13 @@ class SimulatedProxy final : proxy::Ports {
   // Has the effect of SIGTERM.
   void shut_down();
   [[nodiscard]] bool accepts_clients() const { return proxy_.accepts_clients(now()); }
-  // Ends the checks of the nodes.
-  void stop() { is_stopped_ = true; }
+  // Ends the probes.
+  void stop();
 
  private:
   class SharedLink;
   class Channel;
-  struct Route {
-    bool is_checking = false;
-    bool must_check_again = false;
+  struct Path {
     Instant down_until{};
     std::size_t delayed = 0;  // actions that wait for the recovery
   };
@@ -59,18 +58,14 @@ class SimulatedProxy final : proxy::Ports {
   void soon(std::function<void()> action);
   void tick();
   [[nodiscard]] bool is_down(proxy::NodeIndex node) const {
-    return now() < routes_[node].down_until;
+    return now() < paths_[node].down_until;
   }
   [[nodiscard]] bool maybe_fail_link(proxy::NodeIndex node);
   // Runs `action` now, or when the link has recovered.
   void over_link(proxy::NodeIndex node, std::function<void()> action);
   [[nodiscard]] proxy::Outcome try_port(proxy::NodeIndex node) const;
-  void start_check(proxy::NodeIndex node);
-  void finish_check(proxy::NodeIndex node, Instant started_at);
   void read_client(Connection& connection);
-  void flush(SharedLink& link);
-  void on_readable(SharedLink& link);
-  void close_unused_links();
+  void on_connected(Connection& connection, proxy::Outcome outcome);
 
   void connect(proxy::ClientId client, proxy::NodeIndex node) override;
   void disconnect(proxy::ClientId client) override;
@@ -79,42 +74,52 @@ class SimulatedProxy final : proxy::Ports {
   void send_to_client(proxy::ClientId client, BytesView bytes) override;
   void close(proxy::ClientId client) override;
   bool has_hung_up(proxy::ClientId client) override;
-  void check(proxy::NodeIndex node) override;
   void wake_soon() override;
   [[nodiscard]] std::size_t unsent_bytes() const override { return 0; }
   void log(std::string_view line) override;
+  std::shared_ptr<proxy::ProbedLink> dial(const proxy::Route& route) override;
+  void on_result(const proxy::Route& route, const proxy::CheckResult& result) override;
 
   World& world_;
   const Hosts& hosts_;
   Link link_;
   Random random_;
   std::vector<std::uint8_t> order_;  // the IDs of the nodes, as the proxy prefers them
-  std::vector<Route> routes_;
+  std::vector<Path> paths_;
   proxy::Proxy proxy_;
-  std::vector<std::shared_ptr<SharedLink>> links_;  // the newest one is last
+  proxy::Prober prober_{order_.size(), *this};
   std::map<proxy::ClientId, std::shared_ptr<Connection>> connections_;
   proxy::ClientId last_id_ = 0;
   std::uint64_t ended_ = 0;  // proxy::Counters::ended at the last close
   bool is_wake_due_ = false;
   bool is_stopped_ = false;
+  bool is_destroyed_ = false;
 };
 
-class SimulatedProxy::SharedLink final : public wire::Link,
+class SimulatedProxy::SharedLink final : public proxy::ProbedLink,
                                          public std::enable_shared_from_this<SharedLink> {
  public:
-  SharedLink(SimulatedProxy& proxy, proxy::NodeIndex index)
-      : node_index(index), epoch(proxy.proxy_.epoch()), proxy_(proxy) {}
+  using OnConnected = std::function<void(proxy::Outcome)>;
 
-  const proxy::NodeIndex node_index;
-  const std::uint64_t epoch;
-  std::shared_ptr<ClientStream> node;
-  bool is_flush_due = false;
-  bool is_closed = false;
+  SharedLink(SimulatedProxy& proxy, proxy::NodeIndex index) : proxy_(proxy), index_(index) {}
+
+  void connect();
+  // Calls `done` later, once the link has connected or failed to.
+  void await_connection(OnConnected done);
+  [[nodiscard]] const ClientStream* node() const { return node_.get(); }
 
  private:
   void on_output() override;
+  void reset_socket() override;
+  void finish_connecting(proxy::Outcome outcome);
+  void flush();
+  void on_readable();
 
   SimulatedProxy& proxy_;
+  const proxy::NodeIndex index_;
+  std::shared_ptr<ClientStream> node_;
+  std::vector<OnConnected> waiting_;
+  bool is_flush_due_ = false;
 };
 
 class SimulatedProxy::Channel final : public wire::Link::Channel {
@@ -154,7 +159,7 @@ class SimulatedProxy::Connection final : public ClientEnd,
   // The time at which the proxy last sent something to a node.
   [[nodiscard]] Instant sent_at() const { return sent_at_; }
   // The node's end of its link, or nullptr.
-  [[nodiscard]] const ClientStream* node() const { return link_ ? link_->node.get() : nullptr; }
+  [[nodiscard]] const ClientStream* node() const { return link_ ? link_->node() : nullptr; }
 
  private:
   friend class SimulatedProxy;

@@ -103,6 +103,7 @@ node::Node& HostFrontend::node() { return *host_.node_; }
 const node::Node& HostFrontend::node() const { return *host_.node_; }
 const node::Peers& HostFrontend::peers() const { return *host_.peers_; }
 Instant HostFrontend::now() const { return host_.now(); }
+Duration HostFrontend::processor_time() const { return host_.processor_time(); }
 WallMillis HostFrontend::wall() const { return host_.wall(); }
 
 Bytes HostFrontend::random_bytes(std::size_t count) {

@@ -62,6 +62,7 @@ class HostFrontend final : frontend::LocalNode {
   [[nodiscard]] const settings::NodeOptions& options() const override { return options_; }
   void change_options(const settings::NodeOptions& options) override { options_ = options; }
   [[nodiscard]] frontend::ProcessUsage process_usage() const override { return {}; }
+  [[nodiscard]] Duration processor_time() const override;
   [[nodiscard]] std::string why() const override { return node().diagnose().message; }
   [[nodiscard]] std::string peer_address() const override { return address_; }
   [[nodiscard]] Status join(const std::string& /*addresses*/, NodeId /*replaces*/) override {

@@ -10,6 +10,7 @@
 namespace kvcluster::frontend {
 namespace {
 
+using std::chrono::milliseconds;
 using std::chrono::seconds;
 using ::testing::HasSubstr;
 using Channel = wire::RecordingChannel;
@@ -44,6 +45,13 @@ class ProxyLinkTest : public ClientsTest {
   void pause() {
     view.time += seconds(3);
     view.service_state.check(view.time);
+  }
+  // Returns the answer to a probe that is sent after `pause`.
+  wire::ProbeReport probe_after(Duration pause) {
+    view.time += pause;
+    proxy.probe();
+    settle();
+    return wire::decode_probe_report(std::exchange(proxy.last_report, {})).value();
   }
   [[nodiscard]] std::uint64_t open_connections() const {
     return clients.parts().stats.counters.connections_open;
@@ -194,6 +202,54 @@ TEST_F(ProxyLinkTest, LinkWithoutChannelsTimesOut) {
   EXPECT_FALSE(socket.is_open);
 }
 
+TEST_F(ProxyLinkTest, ProbesNeedNoLoginAndKeepALinkOpen) {
+  options.password = "secret";
+  clients.options_changed();
+  clients.client_check = [] { return BytesView("none"); };
+  for (int i = 0; i < 20; ++i) EXPECT_EQ(probe_after(seconds(1)).client_check, "none");
+  EXPECT_EQ(open_connections(), 0U);
+}
+
+TEST_F(ProxyLinkTest, ProbesShareOneReadAndReportItsWait) {
+  probe_after({});
+  holds_requests = true;
+  EXPECT_EQ(probe_after(milliseconds(100)).read_wait, milliseconds(0));
+  EXPECT_EQ(probe_after(milliseconds(100)).read_wait, milliseconds(100));
+  EXPECT_EQ(held.size(), 1U);
+  complete(Outcome::kNoLeader);
+  EXPECT_EQ(probe_after(milliseconds(100)).read_wait, milliseconds(200));
+  release();
+  EXPECT_EQ(probe_after(milliseconds(80)).read_wait, milliseconds(200));
+  EXPECT_EQ(probe_after(milliseconds(80)).read_wait, milliseconds(0));
+}
+
+TEST_F(ProxyLinkTest, ReportSaysThatTheNodeIsStopping) {
+  EXPECT_FALSE(probe_after({}).is_stopping);
+  std::ignore = clients.stop_reading();
+  EXPECT_TRUE(probe_after({}).is_stopping);
+}
+
+TEST_F(ProxyLinkTest, LongWorkIsAnnouncedOnlyToAProxyThatProbes) {
+  ask(proxy.open(), "PING");
+  clients.announce_busy();
+  probe_after(seconds(1));
+  EXPECT_EQ(proxy.busy_messages, 0);
+  clients.announce_busy();
+  settle();
+  EXPECT_EQ(proxy.busy_messages, 1);
+}
+
+TEST_F(ProxyLinkTest, AddressWithMostIdleLinksLosesOneAtTheLimit) {
+  probe_after({});
+  for (int i = 0; i < 2050; ++i) {
+    Bytes probe;
+    wire::encode(wire::LinkMessage::kOpen, 0, 0, probe);
+    EXPECT_EQ(clients.on_input(connect("crowd").id, probe), probe.size());
+  }
+  EXPECT_TRUE(socket.is_open);
+  EXPECT_EQ(std::ranges::count(all_clients, true, &TestClient::is_open), 2048);
+}
+
 TEST_F(ProxyLinkTest, LinkWithoutChannelsMakesRoomForAClient) {
   proxy.close(proxy.open());
   settle();
@@ -262,7 +318,7 @@ TEST_F(ProxyLinkTest, LinkThatIsNotReadStopsReading) {
   ask(proxy.open(), "PING");
   socket.reads = false;
   for (int round = 0; round < 10; ++round) {
-    for (int i = 0; i < 10'000; ++i) proxy.probe();
+    for (int i = 0; i < 10'000; ++i) proxy.request_echo();
     upload();
   }
   EXPECT_EQ(socket.flow, Flow::kPaused);
@@ -287,7 +343,8 @@ TEST_F(ProxyLinkTest, AnyOrderOfMessagesLeavesNothingBehind) {
       const std::uint64_t id = last - random.below(std::min<std::uint64_t>(last, 4));
       const BytesView command = commands.at(random.below(commands.size()));
       const auto kind =
-          std::array{kOpen, kData, kData, kData, kWindow, kEnd, kReset, kProbe}.at(random.below(8));
+          std::array{kOpen, kData, kData, kData, kWindow, kEnd, kReset, kEchoRequest}.at(
+              random.below(8));
       wire::encode(kind, kind == kOpen ? ++last : id, command.size(), link.input);
       if (kind == kData) link.input += command;
       link.is_input_due = random.chance(1, 2);
