@@ -66,9 +66,12 @@ kv_layer(frontend
     local_node.cpp
     node_config.cpp
     presence/presence.cpp
+    proxied/command_kind.cpp
     proxied/framer.cpp
     proxied/input_in_doubt.cpp
     proxied/proxied_stream.cpp
+    proxied/resumption.cpp
+    proxied/state_recorder.cpp
     proxied/stream_state.cpp
     reply/client_errors.cpp
     reply/reply_queue.cpp

@@ -104,9 +104,9 @@ bool CommandPipeline::run(wire::RespParser::Outcome outcome) {
   login_.load_users();
   if (client_.is_closing()) return false;
   if (!stream_) return admit_and_record(args);
-  const ProxiedStream::Admission admission = stream_->admit(args);
-  if (admission != ProxiedStream::Admission::kAdmitted)
-    return admission == ProxiedStream::Admission::kHandled;
+  const Admission admission = stream_->admit(args);
+  if (admission != Admission::kAdmitted)
+    return admission == Admission::kHandled;
   const bool is_done = admit_and_record(args);
   is_done ? stream_->end_command(recorder_.has_failed()) : stream_->suspend_command();
   return is_done;
@@ -129,7 +129,7 @@ void CommandPipeline::refuse_input(wire::RespParser::Outcome outcome) {
 void CommandPipeline::open_stream(BytesView hello) {
   if (auto decoded = wire::decode_stream_hello(hello)) {
     stream_ = std::make_unique<ProxiedStream>(
-        ProxiedStream::Context{parts_, client_, queue_, pops_, submitter_, blocker_},
+        StreamContext{parts_, client_, queue_, pops_, submitter_, blocker_},
         *std::move(decoded));
     return;
   }

@@ -4,7 +4,6 @@
 #include <utility>
 
 #include "base/mutant.hpp"
-#include "kv/state/cluster_settings.hpp"
 #include "replica/apply/delayed_reply.hpp"
 
 namespace kvcluster::frontend {
@@ -31,32 +30,6 @@ std::size_t key_hash(kv::Database database, BytesView key) {
 }
 
 }  // namespace
-
-// An administrative command that is missing from the list never runs twice.
-bool is_node_command(const kv::Command& command, Args args) {
-  static constexpr BytesView kRepeatable[] = {
-      "acl|deluser",       "acl|dryrun",  "acl|getuser",
-      "acl|list",          "acl|load",    "acl|save",
-      "acl|setuser",       "acl|users",   "client|list",
-      "client|no-evict",   "config|get",  "kv.member|list",
-      "kv.upgrade|status", "lastsave",    "latency|doctor",
-      "latency|latest",    "module|list", "latency|histogram",
-      "latency|history",   "monitor",     "psync",
-      "replconf",          "role",        "slowlog|get",
-      "slowlog|len"};
-  const BytesView subcommand = args.size() > 1 ? args[1] : BytesView();
-  if (!command.has(kv::Command::kNodeLocal) ||
-      ((command.flags | command.flags_of(subcommand)) & kv::Command::kAdmin) == 0)
-    return false;
-  const Bytes name = kv::full_name(command, subcommand);
-  if (name == "acl|log") return equals_ignoring_case(args.back(), "reset");
-  if (name != "config|set")
-    return !name.ends_with("|help") && std::ranges::count(kRepeatable, name) == 0;
-  for (std::size_t i = 2; i < args.size(); i += 2) {
-    if (kv::find_cluster_setting(args[i]) == nullptr) return true;
-  }
-  return false;
-}
 
 std::vector<Index> InputInDoubt::load() {
   const kv::StateMachine& state = *view_.state();

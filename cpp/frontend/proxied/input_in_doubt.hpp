@@ -17,9 +17,6 @@
 
 namespace kvcluster::frontend {
 
-// Returns true if the command acts on this node or its peers outside the log, as CLIENT KILL does.
-[[nodiscard]] bool is_node_command(const kv::Command& command, Args args);
-
 class InputInDoubt {
  public:
   enum class Fate : std::uint8_t {
@@ -37,6 +34,9 @@ class InputInDoubt {
   [[nodiscard]] bool is_decidable() const { return is_decidable_; }
   // The commands after this position are known not to have been applied.
   [[nodiscard]] std::uint64_t undecided_until() const;
+
+  // The entry of the next applied write that has not been parsed, or 0 if there is none.
+  [[nodiscard]] Index next_write() const { return saved_.empty() ? Index{} : saved_.front().index; }
 
   // In the following methods, `position` is the end of the current command.
   [[nodiscard]] Fate fate(std::uint64_t position, bool is_write) const;

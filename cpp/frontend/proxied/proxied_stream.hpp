@@ -1,13 +1,10 @@
 // The node's end of a connection that a proxy can move to another node. docs/internals/proxy.md
-// explains the protocol.
+// explains the protocol. This class tags the stream's writes, and connects four parts:
 //
-// A new stream starts as kRunning. A resumed stream passes through all phases:
-//
-//   kRestoring   runs the commands of its state, without replies
-//   kRestored    waits for a login, without which it must not write to the log
-//   kFencing     waits until this node has applied the proxy's epoch
-//   kConfirming  waits until the pops that the stream delivers are confirmed
-//   kRunning     runs the input: the open transaction without replies, and then the rest
+//   InputSpan      knows the position and the origin of the current command
+//   Resumption     continues a stream that has moved here, and ends when it is done
+//   StateRecorder  puts the answered position and its state into the next frame's header
+//   Framer         sends the frames
 //
 // Thread-safety: none.
 #pragma once
@@ -15,8 +12,8 @@
 #include <memory>
 #include <optional>
 
-#include "frontend/proxied/framer.hpp"
-#include "frontend/proxied/input_in_doubt.hpp"
+#include "frontend/proxied/resumption.hpp"
+#include "frontend/proxied/state_recorder.hpp"
 
 namespace kvcluster::frontend {
 
@@ -25,28 +22,23 @@ namespace kvcluster::frontend {
 
 class ProxiedStream final : StreamHooks {
  public:
-  struct Context {
-    Parts& parts;
-    ClientState& client;
-    ReplyQueue& queue;
-    const PopDelivery& pops;
-    RequestSubmitter& submitter;
-    const Blocker& blocker;
-  };
-  ProxiedStream(const Context& context, wire::StreamHello hello);
+  ProxiedStream(const StreamContext& context, wire::StreamHello hello);
 
   // --- The input. A command that waits begins again.
 
   // The parser has found the end of a command, valid or not, `bytes` after the consumed input.
   void begin_command(std::size_t bytes);
-  enum class Admission : std::uint8_t { kAdmitted, kWaits, kHandled };
   // Handles KV.STREAM, and makes a resumed stream wait for its fence.
-  [[nodiscard]] Admission admit(Args args);
+  [[nodiscard]] Admission admit(Args args) {
+    return resumption_ ? resumption_->admit(args) : Admission::kAdmitted;
+  }
   // Returns false if it has answered the command instead. `command` is nullptr if it is unknown.
   [[nodiscard]] bool may_run(const CommandCall& call, const kv::Command* command);
-  void suspend_command() { command_ = nullptr; }
+  void suspend_command() { current_ = {}; }
   void end_command(bool has_failed);
-  void consume(std::size_t bytes);
+  void consume(std::size_t bytes) {
+    span_.consume(bytes, !resumption_ || resumption_->is_state_complete());
+  }
 
   // --- The output.
 
@@ -60,53 +52,40 @@ class ProxiedStream final : StreamHooks {
   [[nodiscard]] std::size_t memory_bytes() const;
 
  private:
-  enum class Phase : std::uint8_t { kRestoring, kRestored, kFencing, kConfirming, kRunning };
-  using Fate = InputInDoubt::Fate;
+  // The command from may_run() to end_command().
+  struct Current {
+    CommandKind kind = CommandKind::kNone;
+    const kv::Command* command = nullptr;
+    Args args{};
+  };
 
-  [[nodiscard]] bool may_block(bool is_write) const override;
+  [[nodiscard]] bool may_block(bool is_write) const override {
+    return !resumption_ || resumption_->may_block(is_write);
+  }
   [[nodiscard]] std::int64_t remaining_ms(std::int64_t timeout_ms) const override;
   [[nodiscard]] BytesView resolved() const override;
   bool prepare(std::uint64_t id, Mode mode) override;
   void on_write() override;
 
-  // Returns true once the stream is kRunning.
-  [[nodiscard]] bool resume();
-  // Adds the open request of the batch as a write without a reply.
-  void commit_own_write();
-  void await_own_writes();
-  [[nodiscard]] std::uint64_t stored_epoch() const;
-  [[nodiscard]] bool is_replayed() const { return end_ <= hello_.place.answered; }
-  [[nodiscard]] bool is_first_unanswered() const { return begin_ == hello_.place.answered; }
-  // Ends the stream without another reply.
-  void give_up(wire::FrameKind kind, BytesView reason = {});
-  void check_login();
+  void send_frame();
+  [[nodiscard]] bool is_decided() const {
+    return !resumption_ || framer_.header().place.answered >= resumption_->undecided_until();
+  }
 
-  const Context context_;
-  NodeView& view_ = context_.parts.view;
-  replica::RequestBatch& batch_ = context_.parts.batch;
+  const StreamContext context_;
   ClientState& client_ = context_.client;
   const wire::StreamHello hello_;
-  Framer framer_{context_.parts, client_, context_.queue, context_.blocker, hello_.place};
-  InputInDoubt doubt_{view_, client_, hello_};
-  Phase phase_ = hello_.is_resumed ? Phase::kRestoring : Phase::kRunning;
+  InputSpan span_{hello_};
+  Framer framer_{context_, hello_.place};
+  StateRecorder recorder_{context_, span_, framer_.header()};
+  std::unique_ptr<Resumption> resumption_;
+  Current current_;
 
-  std::uint64_t consumed_ = hello_.place.start;
-  std::uint64_t begin_ = consumed_;  // of the current command
-  std::uint64_t end_ = consumed_;
-  std::uint64_t transaction_begin_ = consumed_;
   // This node may have run a write or a command of its own before this position.
   std::uint64_t acted_until_ = 0;
   std::optional<std::uint64_t> attempt_;  // the request of a blocking write, until it finds nothing
-  const kv::Command* command_ = nullptr;  // set from may_run() to end_command(), like args_
-  Args args_;
-  // AccessControl::login_rules() at the last check_login(), or 0 if another check is due.
-  std::uint64_t login_rules_ = context_.parts.access.login_rules();
-  bool is_input_ = false;  // the current command is the client's
-  bool may_change_state_ = false;
-  bool understood_kv_errors_ = false;  // before the current command
   bool has_checked_epoch_ = false;
-  bool has_said_move_ = false;  // for the current command
-  Bytes tag_;                   // reused to avoid allocations
+  Bytes tag_;  // reused to avoid allocations
 };
 
 }  // namespace kvcluster::frontend

@@ -51,6 +51,7 @@ kv_test(frontend
 kv_test(proxied
   SOURCES
     clients_fixture.cpp
+    proxied/classification_test.cpp
     proxied/closing_test.cpp
     proxied/commands_in_flight_test.cpp
     proxied/proxy_link_test.cpp
