@@ -154,6 +154,15 @@ namespace kvcluster {
   X(BusyVoterIsSlow, "a voter's load does not excuse its delays")                             \
   X(LeaderFleesLoad, "leadership moves on although the load has followed it")                 \
   X(TimerIncludesOwnVote, "a candidate's timer runs while it syncs its own vote")             \
+  X(CursorAheadOfMessages, "a frame's cursor passes a message that waits behind a reply")     \
+  X(HistorySkipped, "a subscriber that has moved gets only the new messages")                 \
+  X(ShortHistoryTrusted, "a node continues a subscriber whose messages it lacks")             \
+  X(SubscriptionNotJournaled, "a move forgets the later changes to a stream's subscriptions") \
+  X(SubscribeAfterOwnWrite, "a subscription in doubt starts after its stream's later write")  \
+  X(CacheKeptAtMove, "a proxy leaves a node without invalidating its clients' caches")        \
+  X(CacheKeptAfterReplies, "a cache keeps the old values of the replies in doubt")            \
+  X(WatchRestartsAtMove, "KV.WATCH continues at the next node's latest revision")             \
+  X(ClientIdChangesAtMove, "a stream gets a new client ID on each node")                      \
   /* eviction */                                                                              \
   X(FollowerReadsUnreported, "eviction ignores the reads on followers")                       \
   X(ChangedKeyEvicted, "a key is evicted although it was written after it had been sampled")  \

@@ -60,6 +60,7 @@ kv_layer(frontend
     listeners/change_index.cpp
     listeners/key_watches.cpp
     listeners/master_switch.cpp
+    listeners/message_history.cpp
     listeners/subscriber_counts.cpp
     listeners/subscriptions.cpp
     local_limits.cpp
@@ -69,6 +70,8 @@ kv_layer(frontend
     proxied/command_kind.cpp
     proxied/framer.cpp
     proxied/input_in_doubt.cpp
+    proxied/journal.cpp
+    proxied/listener_resumption.cpp
     proxied/proxied_stream.cpp
     proxied/resumption.cpp
     proxied/state_recorder.cpp

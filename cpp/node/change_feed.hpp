@@ -21,8 +21,9 @@ class ChangeFeed final : public kv::ChangeObserver {
   void deliver(Clients& clients) {
     // Notify watchers first, because this also cancels the reads of users whose permissions were
     // revoked.
-    if (std::exchange(delivered_, ring_.last()) != ring_.last()) clients.on_entries_applied();
-    if (!events_.empty()) clients.notify(std::exchange(events_, {}));
+    const bool has_applied = std::exchange(delivered_, ring_.last()) != ring_.last();
+    if (has_applied) clients.on_entries_applied();
+    if (has_applied || !events_.empty()) clients.notify(std::exchange(events_, {}));
     collects_keys_ = clients.has_blocked_clients();
   }
 

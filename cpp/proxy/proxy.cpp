@@ -124,8 +124,9 @@ void Proxy::on_connected(ClientId id, CheckResult result, Instant now) {
 void Proxy::attach(Client& client, Instant now) {
   client.epoch = epoch_;
   client.refusal = {};
-  ports_.send_to_node(client.id,
-                      client.stream.attach({options_.id, client.cluster, epoch_, client.id}, now));
+  wire::StreamHello hello{options_.id, client.cluster, epoch_, client.id};
+  hello.moves_listeners = true;
+  ports_.send_to_node(client.id, client.stream.attach(std::move(hello), now));
 }
 
 void Proxy::on_node_input(ClientId id, BytesView bytes, Instant now) {

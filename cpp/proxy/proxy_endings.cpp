@@ -38,10 +38,10 @@ bool Proxy::is_stop_overdue(Instant now) const {
   return now - std::min(now, stopped_at_) >= kStopTimeout;
 }
 
-// A stream that cannot move anyway gains nothing from a new login.
+// A stream that cannot move gains nothing from a new login, and a subscriber would miss messages.
 bool Proxy::must_end(const Client& client, Instant now) const {
-  return !accepts_clients(now) ||
-         (client.stream.is_login_outdated() && !client.stream.ends_at_move());
+  return !accepts_clients(now) || (client.stream.is_login_outdated() &&
+                                   !client.stream.ends_at_move() && !client.stream.is_subscribed());
 }
 
 void Proxy::pass_on(Client& client, BytesView output, Instant now) {

@@ -79,6 +79,7 @@ void Proxy::on_node_end(ClientId id, Instant now, bool is_final) {
 }
 
 void Proxy::cut(Client& client, bool has_lost_link, Instant now) {
+  pass_on(client, client.stream.invalidation(), now);
   ports_.disconnect(client.id);
   client.phase = Phase::kCut;
   client.phase_since = now;
@@ -197,7 +198,9 @@ void Proxy::begin_epoch(bool may_answer, Instant now) {
     const bool has_epoch = client.mode == Mode::kStream && client.phase != Phase::kConnecting;
     const bool stays = client.node == node_ && (!has_epoch || client.phase == Phase::kCut);
     if (client.phase == Phase::kLeaving || stays) return;
-    const bool is_busy = client.stream.has_unanswered_input() && !client.stream.awaits_fence();
+    // A cache must be empty before any writer gets a reply from the next node.
+    const bool is_busy = client.stream.has_unanswered_input() && !client.stream.awaits_fence() &&
+                         !client.stream.is_listening();
     if (!may_answer || client.phase != Phase::kAttached || !(is_plain || is_busy))
       return detach(client, is_node_lost || client.phase == Phase::kCut, now);
     client.phase = Phase::kLeaving;
@@ -216,6 +219,7 @@ void Proxy::detach(Client& client, bool is_node_lost, Instant now) {
   if (stream.ends_at_move() && !stream.has_unanswered_input())
     return drop(client, wire::kTiedToNode, now);
   if (is_node_lost && client.phase != Phase::kConnecting) client.stream.on_node_lost();
+  pass_on(client, client.stream.invalidation(), now);
   ports_.disconnect(client.id);
   client.stalled_since = std::min(client.stalled_since, now);
   client.phase = Phase::kDetached;

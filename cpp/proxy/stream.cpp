@@ -52,7 +52,7 @@ Bytes Stream::attach(wire::StreamHello hello, Instant now) {
   Bytes bytes;
   wire::encode_command(std::to_array<BytesView>({wire::kStreamCommand, encode(hello)}), bytes);
   if (!hello.is_resumed) return bytes;
-  bytes += state_;
+  bytes.append(state_).append(journal_);
   wire::encode_command({&wire::kStreamCommand, 1}, bytes);
   return bytes.append(input_, place_.start - input_begin_);
 }
@@ -61,6 +61,12 @@ void Stream::on_node_lost() {
   if (is_waiting_ || !has_unanswered_input()) return;
   fatal_ = std::max(fatal_, suspect_);
   suspect_ = input_end();
+}
+
+BytesView Stream::invalidation() const {
+  if (mutated(Mutant::kCacheKeptAtMove)) return {};
+  if (!is_listening() || is_frame_released_) return {};
+  return to_output(place_.listening->invalidation);
 }
 
 Status Stream::read_header(BytesView& bytes) {
@@ -118,6 +124,7 @@ void Stream::apply(wire::StreamFrame& frame, Progress& progress, Instant now) {
   frame.place.since = std::max(frame.place.since, place_.since);
   place_ = std::move(frame.place);
   if (frame.state) state_ = *std::move(frame.state);
+  frame.replaces_journal ? journal_.swap(frame.journal) : void(journal_ += frame.journal);
   if (has_advanced) changed_at_ = now;
   awaits_fence_ &= !has_advanced && !is_decided;
   is_waiting_ = frame.is_waiting;

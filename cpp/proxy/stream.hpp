@@ -1,5 +1,5 @@
 // What a proxy keeps of one client's connection, so that another node can continue it: the
-// unanswered input, and the state that the last frame has reported. It parses no command.
+// unanswered input, and the state and journal that the frames have reported. It parses no command.
 //
 // Invariant: the client has exactly the output of the frames up to the one that set place_, unless
 // release() has passed on a part of the next one.
@@ -36,6 +36,8 @@ class Stream {
   [[nodiscard]] Bytes attach(wire::StreamHello hello, Instant now);
   // The node has failed, perhaps because of the input that it was running.
   void on_node_lost();
+  // Returns the output that empties the client's cache, if it has one.
+  [[nodiscard]] BytesView invalidation() const;
 
   struct Progress {
     Bytes output;    // for the client
@@ -56,6 +58,11 @@ class Stream {
   }
   [[nodiscard]] bool has_unanswered_input() const { return place_.answered < input_end(); }
   [[nodiscard]] bool ends_at_move() const { return place_.ends_at_move; }
+  [[nodiscard]] bool is_listening() const { return place_.listening.has_value(); }
+  // Returns true if the client would miss messages or key changes while it reconnects.
+  [[nodiscard]] bool is_subscribed() const {
+    return is_listening() && !(journal_.empty() && place_.listening->watches.empty());
+  }
   [[nodiscard]] bool is_resumed() const { return attachments_ > 1; }
   // These describe the current node.
   [[nodiscard]] bool has_frame() const { return has_frame_; }
@@ -64,7 +71,9 @@ class Stream {
   [[nodiscard]] bool is_login_outdated() const { return is_login_outdated_; }
   // Returns false if the node's last frame has said that no node ran the unanswered input.
   [[nodiscard]] bool is_in_doubt() const { return is_in_doubt_; }
-  [[nodiscard]] std::size_t state_bytes() const { return state_.size(); }
+  [[nodiscard]] std::size_t state_bytes() const {
+    return state_.size() + journal_.size() + header_.size();
+  }
   [[nodiscard]] std::size_t incomplete_output_bytes() const { return held_output_.size(); }
   // The memory that release() frees.
   [[nodiscard]] std::size_t held_bytes() const { return input_.size() + held_output_.size(); }
@@ -77,6 +86,7 @@ class Stream {
 
   wire::StreamPlace place_;
   Bytes state_;
+  Bytes journal_;
   Bytes input_;
   std::uint64_t input_begin_ = 0;  // the position of input_[0]
   Instant changed_at_{};           // the last input or answer

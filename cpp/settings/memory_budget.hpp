@@ -40,9 +40,11 @@ struct MemoryBudget {
   std::size_t saved_reply_bytes = std::min(total_bytes / 64, 32 * kMiB);
   // The records that recent writes have replaced, for the reads of a moving proxy.
   std::size_t old_version_bytes = std::min(total_bytes / 64, 32 * kMiB);
+  // Recent messages, for the subscribers that move to this node.
+  std::size_t message_history_bytes = std::min(total_bytes / 64, 16 * kMiB);
   // The active and the frozen memtable together.
-  std::size_t memtable_bytes =
-      remaining_bytes / 8 * 5 - allocator_reserve_bytes - saved_reply_bytes - old_version_bytes;
+  std::size_t memtable_bytes = remaining_bytes / 8 * 5 - allocator_reserve_bytes -
+                               saved_reply_bytes - old_version_bytes - message_history_bytes;
   // Buffered requests and replies.
   std::size_t client_bytes = remaining_bytes - remaining_bytes / 8 * 5;
 

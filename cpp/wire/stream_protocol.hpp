@@ -1,8 +1,8 @@
 // The protocol with which a proxy continues a client's connection, a *stream*, on another node.
 // docs/internals/proxy.md explains it. A *position* counts the bytes of the client's input.
 //
-// The proxy sends KV.STREAM with a StreamHello. For a resumed stream, the stream's state and a
-// KV.STREAM without an argument follow. The rest is the client's input, from `start` on.
+// The proxy sends KV.STREAM with a StreamHello. For a resumed stream, the stream's state, its
+// journal and a KV.STREAM without an argument follow. The rest is the client's input, from `start`.
 //
 // The node sends only frames, each of which is a StreamFrame header followed by output for the
 // client.
@@ -21,9 +21,11 @@ namespace kvcluster::wire {
 
 inline constexpr std::uint8_t kStreamVersion = 1;
 inline constexpr BytesView kStreamCommand = "KV.STREAM";
-// A stream whose state or StreamPlace::wait is longer cannot move.
+// A stream cannot move if its state, StreamPlace::wait, Listening::watches or journal is longer.
 inline constexpr std::size_t kMaxStreamStateBytes = std::size_t{256} << 10U;
 inline constexpr std::size_t kMaxStreamWaitBytes = std::size_t{8} << 10U;
+inline constexpr std::size_t kMaxStreamWatchesBytes = std::size_t{16} << 10U;
+inline constexpr std::size_t kMaxStreamJournalBytes = std::size_t{64} << 20U;
 
 // A node that accepts streams says so in this header of /readyz.
 inline constexpr BytesView kStreamOfferHeader = "Kvcluster-Streams";
@@ -38,6 +40,19 @@ struct StreamOffer {
 // Returns nullopt if the text is malformed or has another version.
 [[nodiscard]] std::optional<StreamOffer> parse_stream_offer(BytesView text);
 
+// The form in which a client learns that all of its cached keys are invalid.
+enum class Invalidation : std::uint8_t { kNone, kPush, kMessage };
+[[nodiscard]] BytesView to_output(Invalidation invalidation);
+
+// How far a client has received what its node sends without being asked.
+struct Listening {
+  Index cursor;  // the client has its messages through this log entry, and no later ones
+  Invalidation invalidation = Invalidation::kNone;
+  Bytes watches{};  // each prefix of KV.WATCH, with its next revision
+
+  friend bool operator==(const Listening&, const Listening&) = default;
+};
+
 // How far a stream has been answered. The proxy keeps the last one, and returns it after a move.
 struct StreamPlace {
   std::uint64_t start = 0;     // the start of the open transaction, or else `answered`
@@ -47,12 +62,14 @@ struct StreamPlace {
   bool has_failed_transaction = false;
   bool ends_at_move = false;  // only the replies to its applied writes survive a move
   Bytes wait{};  // what the blocking command after `answered` has resolved, such as `$`
+  // Only from feature level 7, and only for a proxy that has sent StreamHello::moves_listeners.
+  std::optional<Listening> listening{};
 
   friend bool operator==(const StreamPlace&, const StreamPlace&) = default;
 };
 // The reason for the end of a stream that has StreamPlace::ends_at_move.
 inline constexpr BytesView kTiedToNode =
-    "its subscription, cache, backup or large WATCH cannot move";
+    "it relies on its node, as MONITOR, a backup or a large WATCH does";
 
 struct StreamHello {
   Bytes proxy;
@@ -61,9 +78,10 @@ struct StreamHello {
   std::uint64_t stream = 0;
   bool is_resumed = false;
   StreamPlace place{};
-  std::uint64_t sent = 0;       // earlier nodes may have run the input before this position
-  std::uint64_t fatal = 0;      // two nodes have failed while they ran the input before this one
-  std::uint64_t waited_ms = 0;  // by the command after `place.answered`, at least
+  std::uint64_t sent = 0;        // earlier nodes may have run the input before this position
+  std::uint64_t fatal = 0;       // two nodes have failed while they ran the input before this one
+  std::uint64_t waited_ms = 0;   // by the command after `place.answered`, at least
+  bool moves_listeners = false;  // the proxy keeps StreamPlace::listening and the journal
 
   friend bool operator==(const StreamHello&, const StreamHello&) = default;
 };
@@ -77,7 +95,7 @@ enum class FrameKind : std::uint8_t {
   kMove,
   // The following kinds end the connection.
   kMoveOrEnd,  // because of an outage
-  kUndecided,  // this node cannot tell whether a write was applied
+  kUndecided,  // this node lacks the stream's saved replies or messages, which another may have
   kEnd,        // for good, as after QUIT
 };
 
@@ -92,6 +110,10 @@ struct StreamFrame {
   // the proxy's log, unless the client has asked for the end.
   std::optional<Bytes> state{};
   bool is_login_outdated = false;  // the node would no longer accept the login in the state
+  // The *journal* is the commands that restore the subscriptions at `place.start`. A frame extends
+  // it, or replaces it.
+  Bytes journal{};
+  bool replaces_journal = false;
 
   friend bool operator==(const StreamFrame&, const StreamFrame&) = default;
 };

@@ -33,6 +33,7 @@ class MovingStream {
   void move() {
     node_.reconnect();
     ++hello_.epoch;
+    hello_.moves_listeners = true;
     frames_ = node_.send(stream_.attach(hello_, {}), kExecutes);
   }
   void forge(BytesView bytes) {

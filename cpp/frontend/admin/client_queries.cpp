@@ -106,15 +106,14 @@ Result<ClientQuery> parse_client_query(Args args) {
   return query;
 }
 
-bool selects(const ClientQuery& query, const NodeView& view, const ClientRegistry& registry,
-             const ClientState& client) {
+bool selects(const ClientQuery& query, const NodeView& view, const ClientState& client) {
   const auto type =
       client.subscribed.empty() ? ClientQuery::Type::kNormal : ClientQuery::Type::kPubsub;
   const auto passes = [](const auto& filter, const auto& value) {
     return !filter || *filter == value;
   };
-  return (query.ids.empty() || query.ids.contains(registry.ids().of(client.id))) &&
-         passes(query.type, type) && passes(query.address, client.address) &&
+  return (query.ids.empty() || query.ids.contains(client.client_id)) && passes(query.type, type) &&
+         passes(query.address, client.address) &&
          passes(query.local_address, client.local_address) && passes(query.user, client.user) &&
          (view.now() - client.connected_at) / std::chrono::seconds(1) >= query.min_age_seconds;
 }
@@ -127,7 +126,7 @@ Reply list_clients(NodeView& view, ClientRegistry& registry, const ClientQuery& 
   std::size_t bytes = 0;
   for (const auto& [id, client] : registry.all()) {
     meter.tick();
-    if (!selects(query, view, registry, *client)) continue;
+    if (!selects(query, view, *client)) continue;
     bytes += lines.emplace_back(registry.describe(id)).size() + 1;
     meter.tick_bytes(lines.back().size());
   }
@@ -146,7 +145,7 @@ Reply kill_clients(NodeView& view, ClientRegistry& registry, const ClientQuery& 
   std::int64_t killed = 0;
   for (const auto& [id, client] : registry.all()) {
     if (client->is_closing() || (query.skips_caller && id == caller)) continue;
-    if (!selects(query, view, registry, *client)) continue;
+    if (!selects(query, view, *client)) continue;
     client->close(CloseReason::kKilled);
     if (id != caller) registry.kill(id);
     ++killed;

@@ -211,10 +211,12 @@ std::vector<replica::Outgoing> Clients::poll(Instant now) {
   for (auto next = orphaned_.begin(); next != orphaned_.end();) {
     if (const auto requests = next++; requests->second.deadline <= now) release_orphaned(requests);
   }
+  subscribers_.poll(now);
   resume_paused(now);
   outages_.poll(now);
   waiting_.poll(now);
   poll_links(now);
+  waiting_.push_redirected();
   parts_.pops.poll(now);
   passwords_.poll(now);
   arguments_.poll(now);
@@ -229,6 +231,7 @@ std::vector<replica::Outgoing> Clients::poll(Instant now) {
 
 Instant Clients::next_poll() const {
   if (!closed_since_poll_.empty() || !closed_before_poll_.empty()) return Instant{};
+  if (!parts_.listeners.due_streams.empty()) return Instant{};
   if (std::ranges::any_of(links_, [](const auto& each) { return each.second.needs_poll(); }))
     return Instant{};
   return std::min({links_.empty() ? Instant::max() : next_link_check_, next_handshake_check_,

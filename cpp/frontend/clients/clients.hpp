@@ -176,8 +176,7 @@ class Clients final : public node::Clients, ClientHost {
   ProbeReporter probes_{parts_};
   WaitingClients waiting_{*this, parts_};
   RdbTransfers rdb_transfers_{*this, view_, parts_.stats.limit_hits};
-  Subscribers subscribers_{
-      *this, view_, parts_.listeners, parts_.stats.limit_hits, parts_.registry.memory(), log_};
+  Subscribers subscribers_{*this, parts_, log_};
   OutageHandler outages_{*this, parts_, subscribers_, log_};
 
   // Ordered, so that the simulator is deterministic.

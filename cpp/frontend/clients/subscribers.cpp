@@ -1,7 +1,9 @@
 #include "frontend/clients/subscribers.hpp"
 
 #include <algorithm>
+#include <chrono>
 #include <ranges>
+#include <set>
 #include <tuple>
 #include <utility>
 
@@ -14,6 +16,8 @@ namespace {
 
 // Limits are checked whenever deliveries may have taken this much memory.
 constexpr std::size_t kCheckIntervalBytes = std::size_t{4} << 20U;
+// An idle stream needs a recent cursor, because the next node may have restarted.
+constexpr Duration kCursorInterval = std::chrono::seconds(1);
 
 // A separately stored payload is shared between subscriptions and protocol versions, but costs each
 // receiver two references. Returns true if those take less memory than the copies.
@@ -32,22 +36,82 @@ struct Subscribers::Delivery {
 };
 
 void Subscribers::publish(const node::AppliedEvents& events) {
-  if (events.skipped_to != Index{}) close_subscribed_before(events.skipped_to);
-  if (mutated(Mutant::kMessagesReordered)) {
-    for (const auto& message : std::views::reverse(events.messages)) deliver(message);
-    return enforce_output_limits();
-  }
+  if (events.skipped_to != Index{}) skip_to(events.skipped_to);
   // A node that repairs its state applies old entries again, while its subscribers stay connected.
-  const Index known = published_to_;
-  for (const node::AppliedEvents::Message& message : events.messages) {
-    if (message.index <= known) continue;
-    published_to_ = message.index;
-    deliver(message);
+  const auto is_known = [this](const auto& message) { return message.index <= history_.through(); };
+  const std::ranges::subrange messages(std::ranges::find_if_not(events.messages, is_known),
+                                       events.messages.end());
+  const Instant now = messages.empty() ? Instant{} : view_.now();
+  const std::size_t max_bytes = view_.options().budget().message_history_bytes;
+  history_.is_being_sent = true;
+  for (auto next = messages.begin(); next != messages.end(); ++next) {
+    history_.add(*next, now, max_bytes);
+    auto sent = next;
+    if (mutated(Mutant::kMessagesReordered)) sent = messages.begin() + (messages.end() - next - 1);
+    deliver(*sent, Source::kLive);
+  }
+  history_.is_being_sent = false;
+  if (const kv::StateMachine* const state = view_.state()) {
+    const Index last = messages.empty() ? Index{} : messages.back().index;
+    history_.advance(std::max(last, state->applied()), state->users());
   }
   enforce_output_limits();
 }
 
-void Subscribers::deliver(const node::AppliedEvents::Message& message) {
+void Subscribers::poll(Instant now) {
+  if (!listeners_.due_streams.empty()) send_history();
+  history_.trim(now, view_.options().budget().message_history_bytes);
+  if (now < next_renewal_) return;
+  next_renewal_ = now + kCursorInterval;
+  for (const auto& [id, client] : registry_.all()) {
+    if (client->is_stream && listeners_.contains(*client)) listeners_.due_streams.insert(id);
+  }
+}
+
+// One pass serves all streams, which usually move together.
+void Subscribers::send_history() {
+  const std::set<std::uint64_t> due = std::exchange(listeners_.due_streams, {});
+  Index first = ClientSubscriptions::kLive;
+  for (const std::uint64_t id : due) {
+    ConnectedClient* const client = host_.find(id);
+    if (client == nullptr || !client->connection.client().subscribed.is_behind()) continue;
+    const Index cursor = client->connection.client().subscribed.sent_through;
+    bool is_complete = history_.is_complete_after(cursor);
+    if (mutated(Mutant::kShortHistoryTrusted)) is_complete = true;
+    if (is_complete) first = std::min(first, cursor);
+    if (!is_complete) client->connection.close(CloseReason::kMessagesGone);
+  }
+  if (mutated(Mutant::kHistorySkipped)) first = ClientSubscriptions::kLive;
+  history_.is_being_sent = true;
+  for (const MessageHistory::Entry& entry : history_.after(first))
+    deliver(entry.message, Source::kHistory);
+  history_.is_being_sent = false;
+  for (const std::uint64_t id : due) {
+    if (host_.find(id) == nullptr || state_of(id).is_closing()) continue;
+    ClientSubscriptions& subscribed = state_of(id).subscribed;
+    if (subscribed.is_behind()) subscribed.sent_through = subscribed.awaited;
+  }
+  enforce_output_limits();
+  for (const std::uint64_t id : due) flush(id);
+}
+
+// Any client can claim a cursor, so it must not gain messages that it could not have received.
+bool Subscribers::awaits(ConnectedClient& client, Index index) {
+  const ClientState& state = client.connection.client();
+  if (index <= state.subscribed.sent_through || index > state.subscribed.awaited) return false;
+  if (!history_.had_same_permissions(state.user, index))
+    client.connection.close(CloseReason::kAccessRevoked);
+  return true;
+}
+
+void Subscribers::flush(std::uint64_t id) {
+  ConnectedClient* const client = host_.find(id);
+  if (client == nullptr) return;
+  client->socket->schedule_flush();
+  host_.after_progress(*client);
+}
+
+void Subscribers::deliver(const node::AppliedEvents::Message& message, Source source) {
   const kv::Publication& publication = message.publication;
   if (!publication.is_sharded && publication.channel == kSwitchChannel) return;
   std::vector<Delivery> deliveries;  // collected first, because sending can close subscribers
@@ -61,12 +125,13 @@ void Subscribers::deliver(const node::AppliedEvents::Message& message) {
       });
   close(skipped, "closed the subscriber, whose patterns took too long to match",
         LimitKind::kExecutionTime);
-  if (!deliveries.empty()) send(deliveries, publication);
+  if (!deliveries.empty()) send(deliveries, message, source);
   if (added_bytes_ > kCheckIntervalBytes) enforce_output_limits();
 }
 
 void Subscribers::send(const std::vector<Delivery>& deliveries,
-                       const kv::Publication& publication) {
+                       const node::AppliedEvents::Message& message, Source source) {
+  const kv::Publication& publication = message.publication;
   std::size_t receivers = 0;
   for (const Delivery& delivery : deliveries) receivers += delivery.connections.size();
   const bool is_separate =
@@ -84,11 +149,13 @@ void Subscribers::send(const std::vector<Delivery>& deliveries,
     for (const std::uint64_t id : delivery.connections) {
       ConnectedClient* const client = host_.find(id);
       if (client == nullptr) continue;
-      const wire::RespVersion version = client->connection.client().version;
-      wire::SharedOutput& message = version == wire::RespVersion::kResp3 ? resp3 : resp2;
-      if (message.size() == 0) message = encode(delivery, version, publication, !is_separate);
-      push(*client, message);
-      if (is_separate) push(*client, payload);
+      const ClientState& state = client->connection.client();
+      const bool is_live = state.subscribed.sent_through == ClientSubscriptions::kLive;
+      if (source == Source::kLive ? !is_live : !awaits(*client, message.index)) continue;
+      wire::SharedOutput& head = state.version == wire::RespVersion::kResp3 ? resp3 : resp2;
+      if (head.size() == 0) head = encode(delivery, state.version, publication, !is_separate);
+      push(*client, head, message.index);
+      if (is_separate) push(*client, payload, message.index);
     }
     // Evicting clients cannot free the payload yet, so the payload alone does not cause a check.
     if (added_bytes_ > kCheckIntervalBytes + payload.size()) enforce_output_limits();
@@ -121,7 +188,7 @@ void Subscribers::announce_leader() {
     Delivery delivery{ChannelKind::kChannel, found->first};
     for (const auto& [connection, after] : found->second)
       delivery.connections.push_back(connection);
-    send({delivery}, {.channel = delivery.name, .message = text});
+    send({delivery}, {Index{}, {.channel = delivery.name, .message = text}}, Source::kLive);
     enforce_output_limits();
   }
 }
@@ -136,12 +203,16 @@ void Subscribers::feed_monitors() {
   enforce_output_limits();
 }
 
-void Subscribers::push(ConnectedClient& client, const wire::SharedOutput& bytes) {
-  if (client.connection.client().is_closing()) return;
+void Subscribers::push(ConnectedClient& client, const wire::SharedOutput& bytes, Index index) {
+  if (client.connection.client().is_closing()) {
+    Index& cursor = state_of(client.connection.client().id).subscribed.sent_through;
+    if (index != Index{}) cursor = std::min(cursor, index.prev());
+    return;
+  }
   if (!std::exchange(client.has_new_messages, true))
     receivers_.push_back(client.connection.client().id);
   client.socket->schedule_flush();
-  client.connection.queue().add_message(bytes);
+  client.connection.queue().add_message(bytes, index);
   added_bytes_ += sizeof(bytes);
 }
 
@@ -151,7 +222,9 @@ void Subscribers::enforce_output_limits() {
   for (const std::uint64_t id : std::exchange(receivers_, {})) {
     ConnectedClient* const client = host_.find(id);
     if (client == nullptr) continue;
-    client->has_new_messages = false;
+    // A stream can send its frame only after the last message of an entry.
+    client->has_new_messages = history_.is_being_sent && client->connection.client().is_stream;
+    if (client->has_new_messages) receivers_.push_back(id);
     if (!client->connection.flow().has_reply_backlog()) {
       host_.after_progress(*client);
       continue;
@@ -163,19 +236,45 @@ void Subscribers::enforce_output_limits() {
 
 void Subscribers::close_listeners() {
   if (mutated(Mutant::kListenersStay)) return;
-  ConnectionIds listeners = subscribed_before(Index(UINT64_MAX));
+  const bool invalidates = view_.now() >= next_invalidation_ && view_.changes() != nullptr;
+  if (invalidates) next_invalidation_ = view_.now() + kCursorInterval;
+  ConnectionIds listeners = subscribed_before(ClientSubscriptions::kLive);
+  std::erase_if(listeners,
+                [this](std::uint64_t id) { return state_of(id).stream.moves_listeners; });
   for (const std::uint64_t id : listeners_.watches.connections()) {
-    listeners.push_back(id);
+    const bool waits = state_of(id).stream.moves_listeners;
+    if (!waits) listeners.push_back(id);
+    TrackedKeys* const tracked = listeners_.watches.tracked(id);
+    if (tracked == nullptr) continue;
+    if (waits && invalidates && !tracked->invalidate_all) {
+      tracked->invalidate_before(host_.find(id)->connection.queue().first_unsent(),
+                                 *view_.changes());
+      listeners_.due_streams.insert(id);
+    }
     // A client that redirects its invalidations flushes its cache when their connection closes.
-    if (const TrackedKeys* const tracked = listeners_.watches.tracked(id))
-      listeners.push_back(tracked->tracking.redirect);
+    const ClientState* const target = registry_.find(tracked->tracking.redirect).value_or(nullptr);
+    if (!waits && target != nullptr) listeners.push_back(target->id);
   }
   close(listeners, "this node has no leader, and receives no messages or changes");
 }
 
-void Subscribers::close_subscribed_before(Index index) {
+void Subscribers::skip_to(Index index) {
+  const Index delivered = history_.through();
+  if (index > delivered) history_.restart(index, view_.now());
   if (mutated(Mutant::kSnapshotSkipsMessages)) return;
-  close(subscribed_before(index), "this node installed a snapshot, and may have missed messages");
+  for (const std::uint64_t id : subscribed_before(index)) {
+    ConnectedClient* const client = host_.find(id);
+    if (client == nullptr) continue;
+    ClientState& state = state_of(id);
+    if (!state.stream.moves_listeners) {
+      close({id}, describe(CloseReason::kMessagesSkipped));
+      continue;
+    }
+    if (state.subscribed.sent_through == ClientSubscriptions::kLive)
+      state.subscribed.sent_through = delivered;
+    client->connection.close(CloseReason::kMessagesSkipped);
+    listeners_.due_streams.insert(id);
+  }
 }
 
 Subscribers::ConnectionIds Subscribers::subscribed_before(Index index) const {
@@ -199,7 +298,7 @@ void Subscribers::close(const ConnectionIds& connections, std::string_view reaso
     if (limit == LimitKind::kNone) {
       log_.subscriber_closed(view_.now(), state.address, state.name, reason);
     } else {
-      limit_hits_.add(state.hit(limit, reason));
+      parts_.stats.limit_hits.add(state.hit(limit, reason));
     }
     host_.close(*client);
   }

@@ -1,4 +1,5 @@
 // Delivers messages to subscribers and monitors, and closes those that fall behind or miss one.
+// A stream that has moved to this node first gets the messages that it has missed.
 //
 // Receivers share the encoded bytes. The messages of one iteration are stored consecutively for
 // each subscription and protocol version, so they cost a subscriber only one reference per block.
@@ -21,48 +22,56 @@ namespace kvcluster::frontend {
 
 class Subscribers {
  public:
-  Subscribers(ClientHost& host, NodeView& view, Listeners& listeners, LimitHits& limit_hits,
-              const MemoryShare::Total& client_memory, ClientLog& log)
-      : host_(host),
-        view_(view),
-        listeners_(listeners),
-        limit_hits_(limit_hits),
-        client_memory_(client_memory),
-        log_(log) {}
+  Subscribers(ClientHost& host, Parts& parts, ClientLog& log)
+      : host_(host), parts_(parts), log_(log) {}
 
   void publish(const node::AppliedEvents& events);
+  // Serves Listeners::due_streams, and renews the cursors of idle streams.
+  void poll(Instant now);
   // Sends Sentinel's +switch-master if the leader has changed.
   void announce_leader();
   void feed_monitors();
   // A node without a leader applies no entries, which its clients cannot distinguish from an idle
   // cluster. This closes the subscribers, watchers and tracking connections, so that they reconnect
-  // to another node.
+  // to another node. A stream that can move waits instead, but its cache is emptied.
   void close_listeners();
 
  private:
   using ConnectionIds = std::vector<std::uint64_t>;
   struct Delivery;
 
-  void deliver(const node::AppliedEvents::Message& message);
-  void send(const std::vector<Delivery>& deliveries, const kv::Publication& publication);
+  // A message is sent once as it is applied, and again from the history to the streams that await
+  // it.
+  enum class Source : std::uint8_t { kLive, kHistory };
+
+  void send_history();
+  void deliver(const node::AppliedEvents::Message& message, Source source);
+  void send(const std::vector<Delivery>& deliveries, const node::AppliedEvents::Message& message,
+            Source source);
+  [[nodiscard]] bool awaits(ConnectedClient& client, Index index);
   // Encodes a message, without its payload if that is stored separately.
   [[nodiscard]] wire::SharedOutput encode(const Delivery& delivery, wire::RespVersion version,
                                           const kv::Publication& publication, bool with_payload);
-  void push(ConnectedClient& client, const wire::SharedOutput& bytes);
+  void push(ConnectedClient& client, const wire::SharedOutput& bytes, Index index = {});
+  void flush(std::uint64_t id);
   void enforce_output_limits();
-  void close_subscribed_before(Index index);
+  void skip_to(Index index);
+  [[nodiscard]] ClientState& state_of(std::uint64_t id) { return *registry_.all().at(id); }
   [[nodiscard]] ConnectionIds subscribed_before(Index index) const;
   // `limit` names the limit that the connections have hit, if any.
   void close(const ConnectionIds& connections, std::string_view reason,
              LimitKind limit = LimitKind::kNone);
 
   ClientHost& host_;
-  NodeView& view_;
-  Listeners& listeners_;
-  LimitHits& limit_hits_;
-  const MemoryShare::Total& client_memory_;
+  Parts& parts_;
+  NodeView& view_ = parts_.view;
+  ClientRegistry& registry_ = parts_.registry;
+  Listeners& listeners_ = parts_.listeners;
+  MessageHistory& history_ = listeners_.history;
+  const MemoryShare::Total& client_memory_ = registry_.memory();
   ClientLog& log_;
-  Index published_to_;  // the log index of the latest message
+  Instant next_renewal_{};
+  Instant next_invalidation_{};
 
   // These members are reset by enforce_output_limits().
   ConnectionIds receivers_;

@@ -30,11 +30,11 @@ Reply client_unblock(const CommandCall& call, ClientRegistry& registry, KeyWaits
     return Reply::error("ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR");
   const auto id = parse_integer(call.args[2]);
   if (!id) return Reply::error("ERR value is not an integer or out of range");
-  const auto connection = registry.ids().local_connection(*id);
-  if (!connection) return Reply::error(connection.error());
-  if (!key_waits.contains(*connection)) return Reply::integer(0);
+  const auto client = registry.find(*id);
+  if (!client) return Reply::error(client.error());
+  if (*client == nullptr || !key_waits.contains((*client)->id)) return Reply::integer(0);
   key_waits.request_unblock(
-      *connection,
+      (*client)->id,
       with_error ? Reply::error("UNBLOCKED client unblocked via CLIENT UNBLOCK") : Reply::nil());
   return Reply::integer(1);
 }
@@ -59,9 +59,7 @@ Reply client_getname(const CommandCall& call) {
   return call.client.name.empty() ? Reply::nil() : Reply::bulk(call.client.name);
 }
 
-Reply client_id(const CommandCall& call, ClientRegistry& registry) {
-  return Reply::integer(registry.ids().of(call.client.id));
-}
+Reply client_id(const CommandCall& call) { return Reply::integer(call.client.client_id); }
 
 Reply client_unpause(const CommandCall& /*call*/, ClientRegistry& registry) {
   registry.end_pause();

@@ -78,12 +78,12 @@ std::optional<Reply> authenticate(const CommandCall& call, BytesView user, Bytes
 }
 
 // Clients enable features by server name and version. INFO has kvcluster's own version.
-Reply hello_map(const CommandCall& call, ClientRegistry& registry) {
+Reply hello_map(const CommandCall& call) {
   return Reply::map({
       {Reply::bulk("server"), Reply::bulk("redis")},
       {Reply::bulk("version"), Reply::bulk(kv::kRedisVersion)},
       {Reply::bulk("proto"), Reply::integer(static_cast<int>(call.client.version))},
-      {Reply::bulk("id"), Reply::integer(registry.ids().of(call.client.id))},
+      {Reply::bulk("id"), Reply::integer(call.client.client_id)},
       {Reply::bulk("mode"), Reply::bulk(call.options.cluster_enabled ? "cluster" : "standalone")},
       {Reply::bulk("role"), Reply::bulk(is_primary(call.view) ? "master" : "replica")},
       {Reply::bulk("modules"), Reply::array({})},
@@ -108,8 +108,7 @@ Reply run_auth(const CommandCall& call, AccessControl& access, AccessLog& access
   return authenticate(call, user, call.args.back(), access, access_log).value_or(Reply::ok());
 }
 
-Reply run_hello(const CommandCall& call, AccessControl& access, AccessLog& access_log,
-                ClientRegistry& registry) {
+Reply run_hello(const CommandCall& call, AccessControl& access, AccessLog& access_log) {
   const Args args = call.args;
   wire::RespVersion version = call.client.version;
   if (args.size() >= 2) {
@@ -144,7 +143,7 @@ Reply run_hello(const CommandCall& call, AccessControl& access, AccessLog& acces
   if (has_name && !valid_name(name)) return invalid_name("Client names");
   if (has_name) call.client.name = name;
   call.client.version = version;
-  return hello_map(call, registry);
+  return hello_map(call);
 }
 
 // Every KV.* command sets ClientState::understands_kv_errors, but this one needs no login.
@@ -194,7 +193,9 @@ Reply run_reset(const CommandCall& call, AccessControl& access, Listeners& liste
   listeners.remove(client);
   const ClientState old = std::exchange(client, ClientState());
   client.id = old.id;
+  client.client_id = old.client_id;
   client.is_stream = old.is_stream;
+  client.stream = old.stream;
   client.is_proxy_stopping = old.is_proxy_stopping;
   client.address = old.address;
   client.local_address = old.local_address;

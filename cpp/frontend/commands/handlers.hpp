@@ -21,9 +21,7 @@ void count_receivers(const CommandCall& call, std::span<ReceiverCount> messages,
 [[nodiscard]] kv::Reply client_tracking(const CommandCall& call, ClientRegistry& registry,
                                         Listeners& listeners);
 [[nodiscard]] kv::Reply client_caching(const CommandCall& call, Listeners& listeners);
-[[nodiscard]] kv::Reply client_getredir(const CommandCall& call, ClientRegistry& registry,
-                                        Listeners& listeners);
-[[nodiscard]] kv::Reply client_trackinginfo(const CommandCall& call, ClientRegistry& registry,
-                                            Listeners& listeners);
+[[nodiscard]] kv::Reply client_getredir(const CommandCall& call, Listeners& listeners);
+[[nodiscard]] kv::Reply client_trackinginfo(const CommandCall& call, Listeners& listeners);
 
 }  // namespace kvcluster::frontend

@@ -2,6 +2,8 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
+
 #include "base/mutant.hpp"
 #include "frontend/local_limits.hpp"
 #include "frontend/presence/presence.hpp"
@@ -9,11 +11,6 @@
 
 namespace kvcluster::frontend {
 namespace {
-
-ChannelKind kind_of_command(BytesView name) {
-  if (name.starts_with('p')) return ChannelKind::kPattern;
-  return name == "subscribe" || name == "unsubscribe" ? ChannelKind::kChannel : ChannelKind::kShard;
-}
 
 void confirm_subscription(const CommandCall& call, BytesView command, ChannelKind kind,
                           std::optional<BytesView> name, Bytes& out) {
@@ -27,7 +24,7 @@ void confirm_subscription(const CommandCall& call, BytesView command, ChannelKin
                            ? count_of(kind)
                            : count_of(ChannelKind::kChannel) + count_of(ChannelKind::kPattern),
                        out);
-  call.queue.fence_messages();
+  call.queue.hold_messages();
 }
 
 }  // namespace
@@ -46,27 +43,28 @@ namespace {
 
 void run_subscribe(const CommandCall& call, Listeners& listeners, Presence& presence) {
   const BytesView command = find_local_command(call.args[0])->name;
-  const ChannelKind kind = kind_of_command(command);
+  const ChannelKind kind = channel_kind_of(command);
   if (const auto error = not_serving_error(call.view)) return call.send_error(*error);
   bool catches_up = true;
   if (mutated(Mutant::kSubscribeBeforeCatchUp)) catches_up = call.view.is_leader();
   if (catches_up && call.catch_up.start()) return;
   if (call.catch_up.failed()) return call.send(call.catch_up.error());
   const kv::StateMachine* const state = call.view.state();
+  const Index after =
+      std::min(state == nullptr ? Index{} : state->applied(), call.client.subscribed.sent_through);
   hold_replies_for_peers(call, presence);
   Bytes& out = call.queue.add_ready();
   kv::Meter meter = unlimited_meter(call.view);
   for (const BytesView name : call.args.subspan(1)) {
     meter.tick_bytes(name.size());
-    listeners.subscriptions.add(call.client, kind, name,
-                                state == nullptr ? Index{} : state->applied());
+    listeners.subscriptions.add(call.client, kind, name, after);
     confirm_subscription(call, command, kind, name, out);
   }
 }
 
 void run_unsubscribe(const CommandCall& call, Listeners& listeners, Presence& presence) {
   const BytesView command = find_local_command(call.args[0])->name;
-  const ChannelKind kind = kind_of_command(command);
+  const ChannelKind kind = channel_kind_of(command);
   if (await_earlier_messages(call)) return;
   std::vector<Bytes> names(call.args.begin() + 1, call.args.end());
   if (names.empty())
@@ -86,7 +84,7 @@ void run_unsubscribe(const CommandCall& call, Listeners& listeners, Presence& pr
 void run_monitor(const CommandCall& call, Listeners& listeners) {
   listeners.monitors.connections.insert(call.client.id);
   call.send(kv::Reply::ok());
-  call.queue.fence_messages();
+  call.queue.hold_messages();
 }
 
 }  // namespace

@@ -54,17 +54,15 @@ std::vector<kv::Reply> build_invalidations(const Tracking& tracking,
 }
 
 void send_invalidation(const PushBatch& batch, TrackedKeys& tracked, kv::Reply keys) {
-  const std::uint64_t target_id = tracked.tracking.redirect;
+  const std::int64_t target_id = tracked.tracking.redirect;
   if (target_id == 0) return append_tracking_push("invalidate", keys, batch.out);
-  const auto receiver = batch.registry.all().find(target_id);
-  tracked.redirect_broken =
-      receiver == batch.registry.all().end() || receiver->second->is_closing();
-  if (!tracked.redirect_broken) {
-    batch.watches.redirect(target_id, std::move(keys));
-  } else if (batch.client.version == wire::RespVersion::kResp3) {
-    append_tracking_push("tracking-redir-broken",
-                         kv::Reply::integer(batch.registry.ids().of(target_id)), batch.out);
-  }
+  const ClientState* const receiver = batch.registry.find(target_id).value_or(nullptr);
+  tracked.redirect_broken = receiver == nullptr || receiver->is_closing();
+  if (!tracked.redirect_broken) return batch.watches.redirect(receiver->id, std::move(keys));
+  // A stream that has left a stopping node invalidates all keys when it resumes.
+  const bool is_moving = batch.client.stream.moves_listeners && is_stopping(batch.view.phase());
+  if (batch.client.version == wire::RespVersion::kResp3 && !is_moving)
+    append_tracking_push("tracking-redir-broken", kv::Reply::integer(target_id), batch.out);
 }
 
 // Returns false if more keys remain to be evicted.
@@ -178,25 +176,25 @@ bool push_invalidations(const PushBatch& batch, KeyWatch& watch, const Blocker& 
       reader.cursor = {.next = batch.ring.last().next()};
       return true;
     }
-    if (tracked.fence_revision < reader.cursor.next) {
-      tracked.fence_revision = batch.ring.last();
-      tracked.fence_reply = batch.queue.next_number();
+    if (tracked.due_through < reader.cursor.next) {
+      tracked.due_through = batch.ring.last();
+      tracked.due_before_reply = batch.queue.next_number();
     }
     // Do not wait for a blocked command. It may never return, and it runs again before it does.
     if (blocker.active() && batch.queue.size() == 1 && !blocker.is_writing())
-      tracked.fence_reply = std::min(tracked.fence_reply, batch.queue.first_unsent());
-    bool must_wait = batch.queue.first_unsent() < tracked.fence_reply;
+      tracked.due_before_reply = std::min(tracked.due_before_reply, batch.queue.first_unsent());
+    bool must_wait = batch.queue.first_unsent() < tracked.due_before_reply;
     if (mutated(Mutant::kInvalidationOvertakes)) must_wait = false;
     if (must_wait) return reader.is_idle() && !tracked.invalidate_all;
-    if (!tracked.invalidate_all) reader.skip(tracked.fence_revision);
-    if (reader.cursor.next > tracked.fence_revision) continue;
+    if (!tracked.invalidate_all) reader.skip(tracked.due_through);
+    if (reader.cursor.next > tracked.due_through) continue;
     const bool is_overdue = batch.budget == 0 && reader.cursor.next <= batch.watches.overdue;
     if (batch.is_exhausted() && !is_overdue) return false;
     if (std::exchange(tracked.invalidate_all, false) || is_overdue ||
         reader.cursor.next < batch.ring.oldest()) {
       send_invalidation(batch, tracked, kv::Reply::nil());
       tracked.untrack_all();
-      reader.cursor = {.next = tracked.fence_revision.next()};
+      reader.cursor = {.next = tracked.due_through.next()};
       continue;
     }
     const node::ChangeRing::Cursor before = reader.cursor;
@@ -207,9 +205,9 @@ bool push_invalidations(const PushBatch& batch, KeyWatch& watch, const Blocker& 
           is_visible(batch.client.permissions.get(), change.key, meter))
         changed.push_back({Bytes(change.key), is_caused_by_request(change)});
     });
-    if (revision && *revision > tracked.fence_revision) {  // applied after the fence was set
+    if (revision && *revision > tracked.due_through) {  // applied after due_through was set
       reader.cursor = before;
-      tracked.fence_revision = Index{};
+      tracked.due_through = Index{};
       continue;
     }
     // With NOLOOP, the client's own keys stay tracked, since it may cache what it wrote.

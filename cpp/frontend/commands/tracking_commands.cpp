@@ -41,12 +41,25 @@ Status set_redirection(const CommandCall& call, BytesView text, Tracking& tracki
                        ClientRegistry& registry) {
   const auto id = kv::parse_number(text);
   if (!id) return std::unexpected(id.error());
-  const auto connection = registry.ids().local_connection(*id);
-  KV_TRY(connection);
-  tracking.redirect = *connection;
-  const auto other = registry.all().find(tracking.redirect);
-  if (other != registry.all().end() && other->second->user == call.client.user) return {};
-  return invalid_argument("ERR The client ID you want redirect to does not exist");
+  const auto target = registry.find(*id);
+  KV_TRY(target);
+  if (*target == nullptr || (*target)->user != call.client.user)
+    return invalid_argument("ERR The client ID you want redirect to does not exist");
+  tracking.redirect = *id;
+  const StreamTraits& stream = (*target)->stream;
+  const bool has_same_proxy = call.client.is_stream && stream.proxy == call.client.stream.proxy;
+  tracking.redirect_stream = has_same_proxy ? std::optional(stream.number) : std::nullopt;
+  return {};
+}
+
+// The target's proxy must learn that it has to empty a cache at a move, or to close the target.
+void notify_target(const Tracking& tracking, ClientRegistry& registry, Listeners& listeners) {
+  using enum StreamTraits::Redirectors;
+  ClientState* const target = registry.find(tracking.redirect).value_or(nullptr);
+  if (target == nullptr || !target->is_stream) return;
+  target->stream.redirectors =
+      std::max(target->stream.redirectors, tracking.redirect_stream ? kOfSameProxy : kOthers);
+  listeners.due_streams.insert(target->id);
 }
 
 Status set_tracking_flag(BytesView option, Tracking& tracking) {
@@ -106,6 +119,7 @@ Status start_tracking(const CommandCall& call, ClientRegistry& registry, Listene
   if (is_broadcast && tracking.prefixes.empty()) tracking.prefixes.emplace();
   const node::ChangeRing* const ring = call.view.changes();
   if (ring == nullptr) return invalid_argument("TRYAGAIN this node's state is being repaired");
+  notify_target(tracking, registry, listeners);
   listeners.watches.track(call.client.id, *ring, std::move(tracking));
   return {};
 }
@@ -142,12 +156,12 @@ Reply client_caching(const CommandCall& call, Listeners& listeners) {
   return Reply::ok();
 }
 
-Reply client_getredir(const CommandCall& call, ClientRegistry& registry, Listeners& listeners) {
+Reply client_getredir(const CommandCall& call, Listeners& listeners) {
   const TrackedKeys* const tracked = listeners.watches.tracked(call.client.id);
-  return Reply::integer(tracked == nullptr ? -1 : registry.ids().of(tracked->tracking.redirect));
+  return Reply::integer(tracked == nullptr ? -1 : tracked->tracking.redirect);
 }
 
-Reply client_trackinginfo(const CommandCall& call, ClientRegistry& registry, Listeners& listeners) {
+Reply client_trackinginfo(const CommandCall& call, Listeners& listeners) {
   const TrackedKeys* const tracked = listeners.watches.tracked(call.client.id);
   std::vector<Reply> flags = {Reply::bulk(tracked == nullptr ? "off" : "on")};
   std::vector<Reply> prefixes;
@@ -162,7 +176,7 @@ Reply client_trackinginfo(const CommandCall& call, ClientRegistry& registry, Lis
     std::ranges::transform(tracked->tracking.prefixes, std::back_inserter(prefixes), Reply::bulk);
   }
   return Reply::map({{Reply::bulk("flags"), Reply::set(std::move(flags))},
-                     {Reply::bulk("redirect"), client_getredir(call, registry, listeners)},
+                     {Reply::bulk("redirect"), client_getredir(call, listeners)},
                      {Reply::bulk("prefixes"), Reply::array(std::move(prefixes))}});
 }
 

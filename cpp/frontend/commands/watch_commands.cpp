@@ -36,8 +36,10 @@ void run_kv_watch(const CommandCall& call, Listeners& listeners) {
   }
   if (call.catch_up.start()) return;
   if (call.catch_up.failed()) return call.send(call.catch_up.error());
-  const Index from =
-      requested ? Index(static_cast<std::uint64_t>(*requested)) : ring->last().next();
+  const StreamHooks* const stream = call.submitter.stream();
+  const Index from = requested           ? Index(static_cast<std::uint64_t>(*requested))
+                     : stream != nullptr ? stream->next_write().value_or(ring->last().next())
+                                         : ring->last().next();
   if (from < ring->oldest())
     return call.send_error(compacted_error(from, ring->oldest()), LimitKind::kWatchHistory);
   if (from > ring->last().next()) {

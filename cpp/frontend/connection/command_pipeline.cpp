@@ -105,8 +105,7 @@ bool CommandPipeline::run(wire::RespParser::Outcome outcome) {
   if (client_.is_closing()) return false;
   if (!stream_) return admit_and_record(args);
   const Admission admission = stream_->admit(args);
-  if (admission != Admission::kAdmitted)
-    return admission == Admission::kHandled;
+  if (admission != Admission::kAdmitted) return admission == Admission::kHandled;
   const bool is_done = admit_and_record(args);
   is_done ? stream_->end_command(recorder_.has_failed()) : stream_->suspend_command();
   return is_done;
@@ -129,8 +128,7 @@ void CommandPipeline::refuse_input(wire::RespParser::Outcome outcome) {
 void CommandPipeline::open_stream(BytesView hello) {
   if (auto decoded = wire::decode_stream_hello(hello)) {
     stream_ = std::make_unique<ProxiedStream>(
-        StreamContext{parts_, client_, queue_, pops_, submitter_, blocker_},
-        *std::move(decoded));
+        StreamContext{parts_, client_, queue_, pops_, submitter_, blocker_}, *std::move(decoded));
     return;
   }
   submitter_.send_error("ERR Protocol error: this node does not support the proxy's version");
@@ -143,6 +141,7 @@ bool CommandPipeline::admit_and_record(Args args) {
   if (!flow_.admit(call)) return false;
   if (parts_.registry.pause() && flow_.apply_client_pause(call)) return false;
   const LocalCommand* const local = find_local_command(args[0]);
+  if (local != nullptr && stream_ && stream_->must_wait(*local, args)) return false;
   const kv::Command* command = local;
   if (command == nullptr) command = kv::find_data_command(args[0]);
   if (equals_ignoring_case(args[0].substr(0, 3), "kv.")) client_.understands_kv_errors = true;

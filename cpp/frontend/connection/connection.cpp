@@ -49,6 +49,7 @@ void Connection::on_output() {
   if (submitter_.loading_error()) leave_unavailable_node();
   ProxiedStream* const stream = pipeline_.stream();
   if (stream == nullptr) return;
+  if (client_.tracking_enabled) watcher_.push_invalidation_of_all();
   stream->flush();
   if (is_finished()) stream->end(*client_.close_reason());
 }
@@ -219,10 +220,9 @@ std::string Connection::describe() const {
   const std::size_t output = queue_.output_bytes();
 
   std::string line = fmt::format(
-      "id={} addr={} laddr={} name={} age={} idle={} flags={} db={}",
-      parts_.registry.ids().of(client_.id), client_.address, client_.local_address, client_.name,
-      (now - client_.connected_at) / second, (now - client_.last_used) / second,
-      flags.empty() ? "N" : flags, client_.database);
+      "id={} addr={} laddr={} name={} age={} idle={} flags={} db={}", client_.client_id,
+      client_.address, client_.local_address, client_.name, (now - client_.connected_at) / second,
+      (now - client_.last_used) / second, flags.empty() ? "N" : flags, client_.database);
   line += fmt::format(" sub={} psub={} ssub={} multi={} watch={} multi-mem={}",
                       subscribed(ChannelKind::kChannel), subscribed(ChannelKind::kPattern),
                       subscribed(ChannelKind::kShard),
@@ -232,8 +232,7 @@ std::string Connection::describe() const {
                       output + memory_bytes());
   line += fmt::format(
       " cmd={} user={} redir={} resp={} lib-name={} lib-ver={} readonly={} min-index={}",
-      client_.last_command, client_.user,
-      tracked == nullptr ? -1 : parts_.registry.ids().of(tracked->tracking.redirect),
+      client_.last_command, client_.user, tracked == nullptr ? -1 : tracked->tracking.redirect,
       static_cast<int>(client_.version), client_.library_name, client_.library_version,
       client_.readonly ? 1 : 0, client_.min_index.value());
   return line;

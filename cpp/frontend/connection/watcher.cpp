@@ -78,8 +78,11 @@ bool is_idle(const KeyWatch& watch, std::size_t max_keys) {
 bool Watcher::push_changes(const node::ChangeRing& ring, std::size_t max_bytes, std::size_t& budget,
                            bool notify_progress) {
   watches_.index().scan(ring);
+  if (client_.is_closing()) {
+    watches_.index().settle(client_.id);
+    return true;
+  }
   std::vector<KeyWatch>& watches = watches_.of(client_.id);
-  if (client_.is_closing()) watches.clear();
   Bytes& out = queue_.between_replies();
   const PushBatch batch{
       view_, watches_, registry_, limit_hits_, client_, queue_, ring, out, out.size() + max_bytes,
@@ -117,6 +120,12 @@ bool Watcher::push_changes(const node::ChangeRing& ring, std::size_t max_bytes, 
   return caught_up;
 }
 
+void Watcher::push_invalidation_of_all() {
+  if (!watches_.tracked(client_.id)->invalidate_all || view_.changes() == nullptr) return;
+  std::size_t budget = 1;
+  push_changes(*view_.changes(), /*max_bytes=*/1, budget, /*notify_progress=*/false);
+}
+
 void Watcher::skip_unrelated_changes() {
   const TrackedKeys* const tracked = watches_.tracked(client_.id);
   if (tracked == nullptr || tracked->invalidate_all || view_.changes() == nullptr) return;
@@ -139,8 +148,8 @@ void Watcher::push_invalidations_through(Index revision, std::uint64_t reply) {
     if (!watch.tracked || watch.tracked->invalidate_all || watch.reader->cursor.next > revision)
       continue;
     if (queue_.first_unsent() < watch.tracked->after_last_replay) continue;
-    watch.tracked->fence_revision = revision;
-    watch.tracked->fence_reply = queue_.first_unsent();
+    watch.tracked->due_through = revision;
+    watch.tracked->due_before_reply = queue_.first_unsent();
     std::size_t budget = SIZE_MAX;
     push_invalidations({view_, watches_, registry_, limit_hits_, client_, queue_, *ring,
                         queue_.between_replies(), SIZE_MAX, budget},
@@ -176,7 +185,7 @@ void Watcher::enforce_permissions() {
   std::erase_if(watches, [&](KeyWatch& watch) {
     if (watch.tracked != nullptr) {
       watch.tracked->invalidate_all = true;
-      watch.tracked->fence_revision = Index{};
+      watch.tracked->due_through = Index{};
       watch.reader->wake();
       return false;
     }

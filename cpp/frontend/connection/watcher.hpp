@@ -34,6 +34,9 @@ class Watcher {
   // on. Does nothing while an earlier reply is pending. Requires: tracking is enabled, and those
   // replies show the state at `revision` or a later one.
   void push_invalidations_through(Index revision, std::uint64_t reply);
+  // Sends a pending invalidation of all keys as soon as the replies before it have been sent.
+  // Requires: tracking is enabled.
+  void push_invalidation_of_all();
   // Moves the cursor of CLIENT TRACKING forward, so that the changes before a script do not
   // invalidate the keys that it reads. Requires: no reply is pending.
   void skip_unrelated_changes();

@@ -25,8 +25,15 @@ void TrackedKeys::overflow() {
   replies.clear();
   key_bytes = 0;
   invalidate_all = true;
-  fence_revision = Index{};  // sent after all pending replies
+  due_through = Index{};  // sent after all pending replies
   reader.wake();
+}
+
+void TrackedKeys::invalidate_before(std::uint64_t next_reply, const node::ChangeRing& ring) {
+  invalidate_all = true;
+  reader.wake();
+  reader.cursor = {.next = due_through = ring.last()};
+  due_before_reply = next_reply;
 }
 
 bool TrackedKeys::tracks_next_read() const {
@@ -63,15 +70,15 @@ const Bytes* Tracking::prefix_of(BytesView key) const {
 
 bool TrackedKeys::may_be_stale(BytesView key) const {
   const auto found = replies.find(key);
-  return (found != replies.end() && found->second.first < fence_reply) ||
+  return (found != replies.end() && found->second.first < due_before_reply) ||
          tracking.prefix_of(key) != nullptr;
 }
 
 void TrackedKeys::untrack(BytesView key) {
   const auto found = replies.find(key);
   if (found == replies.end()) return;
-  if (found->second.last >= fence_reply) {
-    found->second.first = fence_reply;
+  if (found->second.last >= due_before_reply) {
+    found->second.first = due_before_reply;
     return;
   }
   key_bytes -= key.size();
@@ -80,7 +87,7 @@ void TrackedKeys::untrack(BytesView key) {
 
 void TrackedKeys::untrack_all() {
   std::erase_if(replies, [this](const auto& key) {
-    const bool sent = key.second.last < fence_reply;
+    const bool sent = key.second.last < due_before_reply;
     if (sent) key_bytes -= key.first.size();
     return sent;
   });

@@ -32,8 +32,9 @@ struct Tracking {
   Mode mode = Mode::kReads;
   std::set<Bytes, std::less<>> prefixes{};  // Invariant: none starts with another
   std::size_t prefix_bytes = 0;
-  std::uint64_t redirect = 0;  // the receiving connection, or 0 for this one
-  bool no_loop = false;        // skips the client's own writes
+  std::int64_t redirect = 0;  // the ID of the receiving client, or 0 for this one
+  std::optional<std::uint64_t> redirect_stream{};  // its number, if it has the same proxy
+  bool no_loop = false;                            // skips the client's own writes
 
   // Returns the prefix that `key` starts with, or nullptr.
   [[nodiscard]] const Bytes* prefix_of(BytesView key) const;
@@ -57,6 +58,8 @@ struct TrackedKeys {
   void track(BytesView key, std::uint64_t reply, std::size_t limit);
   // Replaces the tracked keys with one pending invalidation of all keys.
   void overflow();
+  // Invalidates all keys before the reply number `next_reply`, without waiting for another change.
+  void invalidate_before(std::uint64_t next_reply, const node::ChangeRing& ring);
   // Removes and returns up to `count` keys to invalidate. Skips keys with a pending reply.
   // Requires: count <= replies.size().
   [[nodiscard]] std::vector<Bytes> evict(std::size_t count, std::uint64_t first_unsent);
@@ -66,7 +69,7 @@ struct TrackedKeys {
   void untrack(BytesView key);
   void untrack_all();
 
-  // Whether a change of `key` up to `fence_revision` requires an invalidation.
+  // Whether a change of `key` up to `due_through` requires an invalidation.
   [[nodiscard]] bool may_be_stale(BytesView key) const;
   [[nodiscard]] bool tracks_next_read() const;
 
@@ -80,10 +83,10 @@ struct TrackedKeys {
   Bytes last_evicted{};             // round-robin eviction cursor
   std::set<Index> own_revisions{};  // NOLOOP
   bool invalidate_all = false;      // too many keys, or the permissions have changed
-  // Changes up to `fence_revision` are sent only after all replies before `fence_reply`.
+  // Changes up to `due_through` are sent only after all replies before `due_before_reply`.
   // Otherwise an old value could arrive after its invalidation. The other replies reflect them.
-  Index fence_revision{};
-  std::uint64_t fence_reply = 0;
+  Index due_through{};
+  std::uint64_t due_before_reply = 0;
   // The reply after that of the latest KV.ONCE. A replayed reply can be older than earlier replies.
   std::uint64_t after_last_replay = 0;
 };

@@ -9,6 +9,7 @@
 
 #include "frontend/listeners/key_watches.hpp"
 #include "frontend/listeners/master_switch.hpp"
+#include "frontend/listeners/message_history.hpp"
 #include "frontend/listeners/subscriptions.hpp"
 #include "frontend/state/client_state.hpp"
 
@@ -25,7 +26,7 @@ struct Listeners {
            monitors.connections.contains(client.id);
   }
   void remove(ClientState& client) {
-    subscriptions.remove_all(client);
+    for (const ChannelKind kind : kChannelKinds) subscriptions.remove_all(client, kind);
     watches.remove(client.id);
     monitors.connections.erase(client.id);
   }
@@ -34,6 +35,9 @@ struct Listeners {
   KeyWatches watches;
   Monitors monitors;
   MasterSwitch master_switch;
+  MessageHistory history;
+  // The streams that await a part of the history, or must send their proxy a frame.
+  std::set<std::uint64_t> due_streams;
 };
 
 }  // namespace kvcluster::frontend

@@ -31,11 +31,9 @@ void Subscriptions::remove(ClientState& client, ChannelKind kind, BytesView name
   all.erase(found);
 }
 
-void Subscriptions::remove_all(ClientState& client) {
-  for (const ChannelKind kind : kChannelKinds) {
-    const ClientSubscriptions::Names& names = client.subscribed.of(kind);
-    while (!names.empty()) remove(client, kind, *names.begin());
-  }
+void Subscriptions::remove_all(ClientState& client, ChannelKind kind) {
+  const ClientSubscriptions::Names& names = client.subscribed.of(kind);
+  while (!names.empty()) remove(client, kind, *names.begin());
 }
 
 std::vector<std::uint64_t> Subscriptions::match(NodeView& view, BytesView channel, bool is_sharded,

@@ -19,6 +19,13 @@
 
 namespace kvcluster::frontend {
 
+// `command` is the lowercase name of a command such as PSUBSCRIBE or SUNSUBSCRIBE.
+[[nodiscard]] inline ChannelKind channel_kind_of(BytesView command) {
+  if (command.starts_with('p')) return ChannelKind::kPattern;
+  const bool is_plain = command == "subscribe" || command == "unsubscribe";
+  return is_plain ? ChannelKind::kChannel : ChannelKind::kShard;
+}
+
 class Subscriptions {
  public:
   // Maps a connection id to the log index after which it receives messages.
@@ -28,7 +35,7 @@ class Subscriptions {
   // These methods are idempotent.
   void add(ClientState& client, ChannelKind kind, BytesView name, Index after);
   void remove(ClientState& client, ChannelKind kind, BytesView name);
-  void remove_all(ClientState& client);
+  void remove_all(ClientState& client, ChannelKind kind);
 
   [[nodiscard]] const ByName& of(ChannelKind kind) const {
     return by_name_[std::to_underlying(kind)];

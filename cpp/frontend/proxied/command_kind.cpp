@@ -38,6 +38,8 @@ CommandKind classify(const kv::Command* command, Args args) {
   if (command == nullptr) return kNone;
   if (!command->has(kv::Command::kNodeLocal)) return kData;
   if (command->name == "exec" || command->name == "watch") return kTransaction;
+  if (command->name.ends_with("subscribe") || command->name == "reset") return kSubscription;
+  if (command->name == "kv.watch" || command->name == "kv.unwatch") return kKeyWatch;
   return is_node_command(*command, args) ? kNode : kLocal;
 }
 

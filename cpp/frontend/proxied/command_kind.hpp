@@ -12,9 +12,11 @@ enum class CommandKind : std::uint8_t {
   kNone,  // an unknown command, or one that was refused before it could run
   kData,  // only reads or writes the replicated state
   // The other kinds may change the state of their connection.
-  kTransaction,  // EXEC and WATCH, which also use the replicated state
-  kLocal,        // may run again on another node
-  kNode,         // acts on this node or its peers outside the log, and never runs twice
+  kTransaction,   // EXEC and WATCH, which also use the replicated state
+  kSubscription,  // changes the subscriptions, as RESET also does
+  kKeyWatch,      // KV.WATCH and KV.UNWATCH
+  kLocal,         // any other command that may run again on another node
+  kNode,          // acts on this node or its peers outside the log, and never runs twice
 };
 
 // `command` is nullptr if it is unknown.

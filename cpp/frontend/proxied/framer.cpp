@@ -11,17 +11,25 @@ constexpr Duration kRenewalInterval = std::chrono::milliseconds(500);
 }  // namespace
 
 Framer::Framer(const StreamContext& context, const wire::StreamPlace& place)
-    : context_(context), header_{.place = place}, sent_since_(place.since) {}
+    : context_(context), header_{.place = place} {}
 
 void Framer::flush(bool follows_log) {
   if (has_ended_) return staged_.consume(staged_.size());
-  const Sent news{header_.place.answered, header_.is_waiting, header_.is_login_outdated};
+  const wire::StreamPlace& place = header_.place;
+  const Sent news{place.answered,
+                  header_.is_waiting,
+                  header_.is_login_outdated,
+                  place.ends_at_move,
+                  place.listening.has_value(),
+                  place.listening ? place.listening->invalidation : wire::Invalidation::kNone};
+  const std::pair indexes(place.since, place.listening ? place.listening->cursor : Index{});
   const Instant now = follows_log ? context_.parts.view.now() : Instant{};
   const bool is_renewal_due =
-      follows_log && header_.place.since > sent_since_ && now >= renewed_at_ + kRenewalInterval;
-  if (staged_.size() == 0 && news == sent_ && !header_.state && !is_renewal_due) return;
+      follows_log && indexes != sent_indexes_ && now >= renewed_at_ + kRenewalInterval;
+  const bool has_changes = header_.state || header_.replaces_journal || !header_.journal.empty();
+  if (staged_.size() == 0 && news == sent_ && !has_changes && !is_renewal_due) return;
   sent_ = news;
-  sent_since_ = header_.place.since;
+  sent_indexes_ = indexes;
   if (follows_log) renewed_at_ = now;
   send(wire::FrameKind::kOutput);
 }
@@ -34,6 +42,8 @@ void Framer::send(wire::FrameKind kind) {
   if (has_output) staged_.move_to(socket_);
   header_.errors = 0;
   header_.state.reset();
+  header_.replaces_journal = false;
+  if (!header_.journal.empty()) Bytes().swap(header_.journal);
 }
 
 void Framer::announce_outage() {

@@ -3,6 +3,7 @@
 #pragma once
 
 #include <optional>
+#include <utility>
 
 #include "frontend/proxied/stream_context.hpp"
 #include "wire/stream_protocol.hpp"
@@ -13,7 +14,7 @@ class Framer {
  public:
   Framer(const StreamContext& context, const wire::StreamPlace& place);
 
-  // The header of the next frame. Sending it resets `errors` and `state`.
+  // The header of the next frame. Sending it resets `errors`, `state` and the journal.
   [[nodiscard]] wire::StreamFrame& header() { return header_; }
   [[nodiscard]] const wire::StreamFrame& header() const { return header_; }
 
@@ -39,6 +40,9 @@ class Framer {
     std::uint64_t answered = 0;
     bool is_waiting = false;
     bool is_login_outdated = false;
+    bool ends_at_move = false;
+    bool is_listening = false;
+    wire::Invalidation invalidation = wire::Invalidation::kNone;
 
     friend bool operator==(const Sent&, const Sent&) = default;
   };
@@ -50,7 +54,7 @@ class Framer {
   wire::OutputBuffer& socket_ = context_.queue.stage_in(staged_);
   wire::StreamFrame header_;
   std::optional<Sent> sent_;  // the first frame shows that the node has accepted the stream
-  Index sent_since_;
+  std::pair<Index, Index> sent_indexes_;  // `since` and the cursor
   Instant renewed_at_{};
   bool has_announced_outage_ = false;
   bool has_ended_ = false;

@@ -1,9 +1,15 @@
 #include "frontend/proxied/proxied_stream.hpp"
 
 #include <algorithm>
+#include <chrono>
 #include <utility>
 
 namespace kvcluster::frontend {
+namespace {
+
+constexpr Duration kRetryDelay = std::chrono::milliseconds(1);
+
+}  // namespace
 
 std::optional<wire::StreamOffer> stream_offer(const NodeView& view) {
   if (applied_level(view) < kSixthLevel) return std::nullopt;
@@ -16,6 +22,9 @@ std::optional<wire::StreamOffer> stream_offer(const NodeView& view) {
 ProxiedStream::ProxiedStream(const StreamContext& context, wire::StreamHello hello)
     : context_(context), hello_(std::move(hello)) {
   client_.is_stream = true;
+  client_.stream = {hello_.proxy, hello_.stream, hello_.epoch};
+  context_.parts.registry.add_stream(client_);
+  check_level();
   context_.submitter.set_stream(*this);
   context_.submitter.set_muted(hello_.is_resumed);
   if (hello_.is_resumed)
@@ -26,6 +35,13 @@ ProxiedStream::ProxiedStream(const StreamContext& context, wire::StreamHello hel
   } else if (offer->cluster != hello_.cluster) {
     framer_.give_up(wire::FrameKind::kEnd, "the node belongs to another cluster");
   }
+}
+
+// A node that lags may not have applied the level that the previous node has seen.
+void ProxiedStream::check_level() {
+  client_.stream.moves_listeners =
+      hello_.moves_listeners &&
+      (hello_.place.listening || applied_level(context_.parts.view) >= kSeventhLevel);
 }
 
 // --- the input ---
@@ -40,17 +56,29 @@ void ProxiedStream::begin_command(std::size_t bytes) {
     client_.transaction.mark_failed();
 }
 
+// A frame reports the current watches, so KV.WATCH must be answered as soon as it has run.
+bool ProxiedStream::must_wait(const kv::Command& command, Args args) {
+  const CommandKind kind = classify(&command, args);
+  if (kind == CommandKind::kSubscription && resumption_) resumption_->order_subscription();
+  const bool waits = kind == CommandKind::kSubscription
+                         ? client_.subscribed.is_behind() || client_.is_closing()
+                         : kind == CommandKind::kKeyWatch && !context_.queue.empty();
+  if (waits)
+    client_.paused_until = std::max(client_.paused_until, context_.parts.view.now() + kRetryDelay);
+  return waits;
+}
+
 bool ProxiedStream::may_run(const CommandCall& call, const kv::Command* command) {
   current_ = {classify(command, call.args), command, call.args};
   if (current_.kind == CommandKind::kNode) acted_until_ = span_.end();
-  return !resumption_ || resumption_->may_run(call, current_.kind);
+  return !resumption_ || resumption_->may_run(call, command, current_.kind);
 }
 
 void ProxiedStream::end_command(bool has_failed) {
-  const CommandKind kind = std::exchange(current_, {}).kind;
+  const Current ended = std::exchange(current_, {});
   if (client_.is_closing() && is_outage(*client_.close_reason())) return;
-  if (!resumption_ || resumption_->end_command(kind, has_failed))
-    recorder_.end_command(kind, has_failed);
+  if (!resumption_ || resumption_->end_command(ended.kind, has_failed))
+    recorder_.end_command(ended.kind, ended.args, has_failed);
   span_.end_command();
 }
 
@@ -119,10 +147,13 @@ void ProxiedStream::send_frame() {
   wire::StreamFrame& header = framer_.header();
   header.is_waiting = recorder_.is_blocked() || (resumption_ && resumption_->is_waiting());
   header.place.since = is_decided() ? recorder_.since() : Index{};
-  framer_.flush(/*follows_log=*/recorder_.is_blocked());
+  framer_.flush(/*follows_log=*/recorder_.is_blocked() || header.place.listening);
 }
 
 void ProxiedStream::flush() {
+  if (context_.parts.listeners.history.is_being_sent) return;
+  if (!client_.stream.moves_listeners && hello_.moves_listeners && recorder_.is_between_commands())
+    check_level();
   // Its client must learn of the move, even if it sends nothing more.
   if (resumption_) resumption_->close_if_tied(span_.begin());
   send_frame();

@@ -32,6 +32,8 @@ class ProxiedStream final : StreamHooks {
   [[nodiscard]] Admission admit(Args args) {
     return resumption_ ? resumption_->admit(args) : Admission::kAdmitted;
   }
+  // Returns true if it has paused the input, because a local command cannot run yet.
+  [[nodiscard]] bool must_wait(const kv::Command& command, Args args);
   // Returns false if it has answered the command instead. `command` is nullptr if it is unknown.
   [[nodiscard]] bool may_run(const CommandCall& call, const kv::Command* command);
   void suspend_command() { current_ = {}; }
@@ -64,9 +66,13 @@ class ProxiedStream final : StreamHooks {
   }
   [[nodiscard]] std::int64_t remaining_ms(std::int64_t timeout_ms) const override;
   [[nodiscard]] BytesView resolved() const override;
+  [[nodiscard]] std::optional<Index> next_write() const override {
+    return resumption_ ? resumption_->next_write() : std::nullopt;
+  }
   bool prepare(std::uint64_t id, Mode mode) override;
   void on_write() override;
 
+  void check_level();
   void send_frame();
   [[nodiscard]] bool is_decided() const {
     return !resumption_ || framer_.header().place.answered >= resumption_->undecided_until();

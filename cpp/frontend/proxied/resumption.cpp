@@ -1,9 +1,10 @@
 #include "frontend/proxied/resumption.hpp"
 
+#include <utility>
 #include <vector>
 
 #include "base/mutant.hpp"
-#include "frontend/proxied/stream_state.hpp"
+#include "frontend/proxied/journal.hpp"
 #include "kv/commands/acl/user_commands.hpp"
 #include "kv/state/proxy_epochs.hpp"
 
@@ -38,12 +39,16 @@ void submit_fence(const StreamContext& context, const wire::StreamHello& hello) 
 Admission Resumption::admit(Args args) {
   const bool is_own = span_.origin() == Origin::kState && args[0] == wire::kStreamCommand;
   if (is_own && args.size() > 1) {
-    if (!restore_stream_state(args[1], client_)) framer_.give_up(FrameKind::kEnd, kRefusedState);
+    auto classes = restore_stream_state(args[1], client_, context_.parts.listeners.watches);
+    if (!classes) framer_.give_up(FrameKind::kEnd, kRefusedState);
+    event_classes_ = std::move(classes).value_or("");
     return Admission::kHandled;
   }
   if (is_own && phase_ == Phase::kRestoring) phase_ = Phase::kRestored;
   if (phase_ == Phase::kRestoring) return Admission::kAdmitted;
   if (phase_ != Phase::kRunning && client_.authenticated && !advance()) return Admission::kWaits;
+  if (is_own && hello_.place.listening && !client_.authenticated)
+    framer_.give_up(FrameKind::kEnd, kRefusedState);
   if (is_own) return Admission::kHandled;
   close_if_tied(span_.end() - 1);
   return client_.is_closing() ? Admission::kWaits : Admission::kAdmitted;
@@ -86,8 +91,10 @@ bool Resumption::advance() {
     return false;
   }
   if (pops.empty()) {
+    if (!listeners_.start(event_classes_)) return false;
     phase_ = Phase::kRunning;
     undecided_until_ = doubt_.undecided_until();
+    if (span_.begin() >= undecided_until_) listeners_.finish();
     framer_.renew();
     return true;
   }
@@ -105,7 +112,21 @@ bool Resumption::advance() {
 
 // --- the commands in doubt ---
 
-bool Resumption::may_run(const CommandCall& call, CommandKind kind) {
+void Resumption::order_subscription() {
+  if (phase_ != Phase::kRunning) return;
+  if (doubt_.fate(span_.end(), /*is_write=*/false) == InputInDoubt::Fate::kUndecided)
+    return framer_.give_up(FrameKind::kUndecided);
+  next_write() ? listeners_.advance_to(*next_write()) : listeners_.finish();
+}
+
+bool Resumption::may_run(const CommandCall& call, const kv::Command* command, CommandKind kind) {
+  if (span_.origin() == Origin::kState && kind == CommandKind::kSubscription) {
+    if (command->name != "reset")
+      Journal::replay(command->name, call.args, client_, context_.parts.listeners.subscriptions);
+    // CLIENT REPLY SKIP is meant for the client's next command.
+    if (client_.reply_mode == ReplyMode::kSkipThis) client_.reply_mode = ReplyMode::kSkipNext;
+    return false;
+  }
   if (span_.origin() != Origin::kInDoubt || kind <= CommandKind::kData ||
       client_.transaction.active())
     return true;
@@ -166,7 +187,10 @@ bool Resumption::end_command(CommandKind kind, bool has_failed) {
   }
   const bool is_decided =
       !has_failed || kind == CommandKind::kNode || origin == Origin::kNew || doubt_.is_decidable();
-  if (is_decided && !doubt_.has_reply(span_.end())) return true;
+  if (is_decided && !doubt_.has_reply(span_.end())) {
+    if (span_.end() >= undecided_until_) listeners_.finish();
+    return true;
+  }
   const bool may_try_others = !is_decided && phase_ == Phase::kRunning;
   framer_.give_up(may_try_others ? FrameKind::kUndecided : FrameKind::kEnd, kRefusedCommand);
   return false;

@@ -1,7 +1,7 @@
 // Continues a stream that has moved to this node. The object exists only until the commands in
 // doubt have been answered. It passes through these phases:
 //
-//   kRestoring   runs the commands of the state, without replies
+//   kRestoring   runs the commands of the state and the journal, without replies
 //   kRestored    waits for a login, without which it must not write to the log
 //   kFencing     waits until this node has applied the proxy's epoch
 //   kConfirming  waits until the pops that the stream delivers are confirmed
@@ -9,9 +9,9 @@
 #pragma once
 
 #include "frontend/proxied/command_kind.hpp"
-#include "frontend/proxied/framer.hpp"
 #include "frontend/proxied/input_in_doubt.hpp"
 #include "frontend/proxied/input_span.hpp"
+#include "frontend/proxied/listener_resumption.hpp"
 
 namespace kvcluster::frontend {
 
@@ -31,7 +31,12 @@ class Resumption {
       : context_(context), hello_(hello), span_(span), framer_(framer) {}
 
   [[nodiscard]] Admission admit(Args args);
-  [[nodiscard]] bool may_run(const CommandCall& call, CommandKind kind);
+  // Requests the messages that must precede the current command, which changes the subscriptions.
+  void order_subscription();
+  [[nodiscard]] bool may_run(const CommandCall& call, const kv::Command* command, CommandKind kind);
+  [[nodiscard]] std::optional<Index> next_write() const {
+    return doubt_.next_write() == Index{} ? std::nullopt : std::optional(doubt_.next_write());
+  }
   [[nodiscard]] bool may_block(bool is_write) const;
   // `read` is the current command if the request reads data for it, and nullptr otherwise.
   [[nodiscard]] bool prepare(std::uint64_t id, Mode mode, const kv::Command* read, Args args);
@@ -67,6 +72,8 @@ class Resumption {
   const InputSpan& span_;
   Framer& framer_;
   InputInDoubt doubt_{view_, client_, hello_};
+  ListenerResumption listeners_{context_, hello_, framer_};
+  Bytes event_classes_;  // of the previous node
   std::uint64_t undecided_until_ = UINT64_MAX;
   Phase phase_ = Phase::kRestoring;
   bool is_waiting_ = false;

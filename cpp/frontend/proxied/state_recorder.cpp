@@ -12,6 +12,19 @@ Index StateRecorder::applied() const {
   return state == nullptr ? Index{} : state->applied();
 }
 
+Index StateRecorder::delivered() const {
+  const Index cursor = client_.subscribed.sent_through;
+  return cursor == ClientSubscriptions::kLive ? context_.parts.listeners.history.through() : cursor;
+}
+
+void StateRecorder::record(const auto& modify) {
+  std::unique_ptr<Change>& change = unanswered_.back().change;
+  change_bytes_ -= change ? change->bytes() : 0;
+  if (!change) change = std::make_unique<Change>();
+  modify(*change);
+  change_bytes_ += change->bytes();
+}
+
 // A command that changes the state at its reply, as WATCH does, also holds back the next command.
 void StateRecorder::begin_command() {
   if (is_state_outdated_) capture_state();
@@ -20,7 +33,7 @@ void StateRecorder::begin_command() {
   understood_kv_errors_ = client_.understands_kv_errors;
 }
 
-void StateRecorder::end_command(CommandKind kind, bool has_failed) {
+void StateRecorder::end_command(CommandKind kind, Args args, bool has_failed) {
   const bool is_open = client_.transaction.active();
   unanswered_.push_back({context_.queue.next_number(), is_open ? transaction_begin_ : span_.end(),
                          span_.end(), applied(), client_.transaction.failed()});
@@ -28,19 +41,47 @@ void StateRecorder::end_command(CommandKind kind, bool has_failed) {
   if (is_local && header_.is_login_outdated) login_rules_ = 0;
   is_state_outdated_ = !is_open && (is_local || has_failed ||
                                     understood_kv_errors_ != client_.understands_kv_errors);
-  if (is_state_outdated_)
-    header_.place.ends_at_move |= is_tied_to_node(client_, context_.parts.listeners);
+  if (!is_state_outdated_) return;
+  Listeners& listeners = context_.parts.listeners;
+  header_.place.ends_at_move |= is_tied_to_node(client_, listeners);
+  may_listen_ |= is_listening(client_, listeners);
+  if (kind != CommandKind::kSubscription || has_failed || !may_listen_) return;
+  context_.queue.hold_cursor(delivered());
+  if (client_.stream.moves_listeners)
+    record([&](Change& change) { change.journal = journal_.append(args, client_.subscribed); });
 }
 
 void StateRecorder::capture_state() {
   is_state_outdated_ = false;
-  std::optional<Bytes> state = encode_stream_state(client_);
-  is_tied_ = !state || is_tied_to_node(client_, context_.parts.listeners);
+  Listeners& listeners = context_.parts.listeners;
+  std::optional<Bytes> state = encode_stream_state(client_, context_.parts);
+  is_tied_ = was_tied_ || !state || is_tied_to_node(client_, listeners);
   header_.place.ends_at_move |= is_tied_;
+  if (may_listen_)
+    record([&](Change& change) { change.invalidation = invalidation_of(client_, listeners); });
   if (!state || state == state_) return;
-  state_bytes_ += state->size();
-  state_ = unanswered_.back().state = std::move(state);
+  record([&](Change& change) { state_ = change.state = std::move(state); });
   if (mutated(Mutant::kStateAheadOfReplies)) header_.state = state_;
+}
+
+// Such a change is recorded like a command without input. A revoked permission requires a new
+// journal, because the old one may subscribe to a channel that the client has left since.
+void StateRecorder::capture_surroundings() {
+  const StreamTraits& stream = client_.stream;
+  if (!may_listen_ && stream.redirectors == StreamTraits::Redirectors::kNone) return;
+  const auto surroundings =
+      std::tie(client_.permissions, stream.redirectors, stream.moves_listeners);
+  if (surroundings == surroundings_ || !is_between_commands()) return;
+  surroundings_ = surroundings;
+  unanswered_.push_back({0, header_.place.start, header_.place.answered, applied()});
+  may_listen_ = is_state_outdated_ = true;
+  if (stream.moves_listeners)
+    record([&](Change& change) { change.journal = journal_.rewrite(client_.subscribed); });
+}
+
+bool StateRecorder::is_between_commands() const {
+  return unanswered_.empty() && span_.origin() != Origin::kState &&
+         span_.end() == header_.place.answered && header_.place.start == header_.place.answered;
 }
 
 // The stream stays logged in, as in Redis, but a move would repeat its login.
@@ -52,22 +93,50 @@ void StateRecorder::check_login() {
   header_.is_login_outdated = client_.authenticated && !is_valid;
 }
 
+void StateRecorder::answer(Command& command) {
+  wire::StreamPlace& place = header_.place;
+  place.start = command.start;
+  place.answered = command.end;
+  place.has_failed_transaction = command.has_failed_transaction;
+  place.wait.clear();
+  if (!command.change) return;
+  Change& change = *command.change;
+  change_bytes_ -= change.bytes();
+  if (change.state) header_.state = std::move(change.state);
+  if (change.journal.replaces) header_.journal.clear();
+  header_.replaces_journal |= change.journal.replaces;
+  header_.journal += change.journal.commands;
+  if (!change.invalidation || !client_.stream.moves_listeners) return;
+  if (!place.listening) place.listening.emplace();
+  place.listening->invalidation = *change.invalidation;
+}
+
+// Until the input begins, the header keeps what the previous node has reported.
+void StateRecorder::update_listening() {
+  if (span_.origin() == Origin::kState) return;
+  std::optional<wire::Listening>& listening = header_.place.listening;
+  const Index cursor = context_.queue.cursor(delivered());
+  if (unanswered_.empty()) may_listen_ = is_listening(client_, context_.parts.listeners);
+  if (!may_listen_) listening.reset();
+  if (!listening) return;
+  listening->cursor = cursor;
+  listening->watches = encode_watches(client_, context_.parts.listeners.watches);
+  if (listening->watches.size() <= wire::kMaxStreamWatchesBytes) return;
+  listening->watches.clear();
+  header_.place.ends_at_move = true;
+}
+
 void StateRecorder::update_header() {
   check_login();
+  capture_surroundings();
   wire::StreamPlace& place = header_.place;
   for (; !unanswered_.empty() && unanswered_.front().next_reply <= context_.queue.first_unsent();
        unanswered_.pop_front()) {
     if (is_state_outdated_ && unanswered_.size() == 1) capture_state();
-    Command& command = unanswered_.front();
-    place.start = command.start;
-    place.answered = command.end;
-    place.has_failed_transaction = command.has_failed_transaction;
-    place.wait.clear();
-    if (!command.state) continue;
-    state_bytes_ -= command.state->size();
-    header_.state = std::move(command.state);
+    answer(unanswered_.front());
   }
   if (unanswered_.empty()) place.ends_at_move = is_tied_;
+  if (may_listen_) update_listening();
   if (!is_blocked()) return;
   const BytesView wait = context_.blocker.resolved();
   const bool fits = wait.size() <= wire::kMaxStreamWaitBytes;
@@ -76,7 +145,7 @@ void StateRecorder::update_header() {
 }
 
 std::size_t StateRecorder::memory_bytes() const {
-  return unanswered_.size() * sizeof(Command) + state_bytes_ + (state_ ? state_->size() : 0);
+  return unanswered_.size() * sizeof(Command) + change_bytes_ + (state_ ? state_->size() : 0);
 }
 
 }  // namespace kvcluster::frontend

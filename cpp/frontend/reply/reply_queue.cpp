@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "base/check.hpp"
+#include "base/mutant.hpp"
 
 namespace kvcluster::frontend {
 namespace {
@@ -42,19 +43,33 @@ Bytes& ReplyQueue::add_ready() {
 }
 
 Bytes& ReplyQueue::add_message() {
-  if (first_unsent() >= message_fence_) return between_replies();
+  if (first_unsent() >= messages_from_) return between_replies();
   Bytes& out = add_ready();
-  fence_messages();
+  hold_messages();
   return out;
 }
 
-void ReplyQueue::add_message(const wire::SharedOutput& message) {
-  if (empty() || first_unsent() >= message_fence_) return out_->append(message);
+void ReplyQueue::add_message(const wire::SharedOutput& message, Index index) {
+  if (empty() || first_unsent() >= messages_from_) return out_->append(message);
   Entry& added = add();
   added.ready = true;
   added.message = message;
   referenced_bytes_ += message.size();
-  fence_messages();
+  hold_messages();
+  if (index != Index{}) hold_cursor(index.prev());
+}
+
+void ReplyQueue::hold_cursor(Index index) {
+  if (out_ != &socket_ && first_unsent() < tail_) cursors_.emplace_back(tail_ - 1, index);
+}
+
+Index ReplyQueue::cursor(Index latest) {
+  if (mutated(Mutant::kCursorAheadOfMessages)) return latest;
+  const auto is_sent = [this](const auto& each) { return each.first < first_unsent(); };
+  cursors_.erase(cursors_.begin(), std::ranges::partition_point(cursors_, is_sent));
+  if (!cursors_.empty()) return cursors_.front().second;
+  cursors_.shrink_to_fit();
+  return latest;
 }
 
 std::uint64_t ReplyQueue::add_pending(const PendingReply& waiting) {

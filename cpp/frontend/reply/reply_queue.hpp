@@ -7,6 +7,7 @@
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
+#include <utility>
 #include <vector>
 
 #include "base/bytes.hpp"
@@ -100,10 +101,15 @@ class ReplyQueue {
     account_open_entry();
     return out_->tail();
   }
-  // Like between_replies(), but ordered after the replies queued before the last fence_messages().
+  // Like between_replies(), but ordered after the replies queued before the last hold_messages().
   [[nodiscard]] Bytes& add_message();
-  void add_message(const wire::SharedOutput& message);
-  void fence_messages() { message_fence_ = tail_; }
+  // `index` is the log entry that has published the message, if any.
+  void add_message(const wire::SharedOutput& message, Index index = {});
+  void hold_messages() { messages_from_ = tail_; }
+  // For a stream: until the last entry is sent, the output has no message after the entry `index`.
+  void hold_cursor(Index index);
+  // Returns the earliest such index that still applies, or else `latest`.
+  [[nodiscard]] Index cursor(Index latest);
   // Reserves an entry and returns its number. Numbers are consecutive and start at 0.
   std::uint64_t add_pending(const PendingReply& waiting);
 
@@ -150,7 +156,8 @@ class ReplyQueue {
   std::uint64_t head_ = 0;
   std::uint64_t tail_ = 0;
   std::uint64_t discard_from_ = UINT64_MAX;
-  std::uint64_t message_fence_ = 0;
+  std::uint64_t messages_from_ = 0;  // messages follow the entries before this one
+  std::vector<std::pair<std::uint64_t, Index>> cursors_;  // by entry; see hold_cursor()
   std::size_t held_bytes_ = 0;
   std::size_t referenced_bytes_ = 0;
   Entry* open_ = nullptr;  // entry not yet counted in held_bytes_

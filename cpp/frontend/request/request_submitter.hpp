@@ -30,6 +30,9 @@ class StreamHooks {
   [[nodiscard]] virtual std::int64_t remaining_ms(std::int64_t timeout_ms) const = 0;
   // What the current command has resolved on earlier nodes. See BlockedCommand::resolved().
   [[nodiscard]] virtual BytesView resolved() const = 0;
+  // The entry of the first later write that earlier nodes have applied, which this command
+  // precedes.
+  [[nodiscard]] virtual std::optional<Index> next_write() const = 0;
   // Tags the open request of the batch. Returns false if it has replaced and committed it instead.
   [[nodiscard]] virtual bool prepare(std::uint64_t id, Mode mode) = 0;
   // Called after a write was added to the batch.

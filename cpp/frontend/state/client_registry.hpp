@@ -34,12 +34,16 @@ class ClientRegistry {
   // A connection is registered for its lifetime.
   void add(ClientState& client, Describe describe_client);
   void remove(std::uint64_t connection);
+  // Gives the client the ID of its stream. Requires: `client.stream` is set.
+  void add_stream(ClientState& client);
+  // Returns the client with this ID, or nullptr if it has gone.
+  // Errors: see ClientIds::local_connection().
+  [[nodiscard]] Result<ClientState*> find(std::int64_t client_id) const;
   // By connection id.
   [[nodiscard]] const std::map<std::uint64_t, ClientState*>& all() const { return clients_; }
   // Returns the line of CLIENT LIST. Requires: the connection exists.
   [[nodiscard]] std::string describe(std::uint64_t connection) const;
   [[nodiscard]] ClientIds& ids() { return ids_; }
-  [[nodiscard]] const ClientIds& ids() const { return ids_; }
 
   // CLIENT KILL. Clients closes the socket after the current command.
   void kill(std::uint64_t connection) { killed_.push_back(connection); }
@@ -57,6 +61,8 @@ class ClientRegistry {
  private:
   ClientIds ids_;
   std::map<std::uint64_t, ClientState*> clients_;
+  // By client ID and epoch. A stream that moves to the same node briefly has two connections.
+  std::map<std::pair<std::int64_t, std::uint64_t>, ClientState*> streams_;
   std::map<std::uint64_t, Describe> descriptions_;
   std::vector<std::uint64_t> killed_;
   std::optional<ClientPause> pause_;

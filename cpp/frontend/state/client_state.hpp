@@ -47,6 +47,18 @@ struct RdbRequest {
   std::uint64_t reply_id = 0;            // of SYNC
 };
 
+// What a proxy's stream has in addition to a connection. RESET keeps it.
+struct StreamTraits {
+  // The clients that have named this one in CLIENT TRACKING REDIRECT.
+  enum class Redirectors : std::uint8_t { kNone, kOfSameProxy, kOthers };
+
+  Bytes proxy;
+  std::uint64_t number = 0;
+  std::uint64_t epoch = 0;
+  bool moves_listeners = false;  // both its proxy and the cluster's feature level allow that
+  Redirectors redirectors = Redirectors::kNone;
+};
+
 struct ClientState {
   // Closes the connection after its last reply. This cannot be undone, and the first reason counts.
   void close(CloseReason reason) { close_reason_ = close_reason_.value_or(reason); }
@@ -65,8 +77,9 @@ struct ClientState {
     return {limit, detail, address, authenticated ? BytesView(user) : BytesView(), command};
   }
 
-  std::uint64_t id = 0;
-  std::string address;  // remote host:port
+  std::uint64_t id = 0;        // of the connection
+  std::int64_t client_id = 0;  // as CLIENT ID shows it; see ClientIds
+  std::string address;         // remote host:port
   Instant connected_at;
   Instant last_used;
   Instant throttled_since = Instant::max();  // since when some input has waited to be parsed
@@ -88,6 +101,7 @@ struct ClientState {
   std::string name;                // CLIENT SETNAME
   std::string library_name;
   std::string library_version;
+  StreamTraits stream;
 
   ReplyMode reply_mode = ReplyMode::kOn;
   ClientSubscriptions subscribed;

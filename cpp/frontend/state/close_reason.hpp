@@ -21,13 +21,15 @@ enum class CloseReason : std::uint8_t {
   kNodeUnavailable,
   kLongAbsence,
   kNotResumed,
+  kMessagesSkipped,
+  kMessagesGone,
 };
 
 // Returns true if another node could continue the connection.
 [[nodiscard]] constexpr bool is_outage(CloseReason reason) {
   using enum CloseReason;
   return reason == kUnknownOutcome || reason == kPopReturned || reason == kNodeStopping ||
-         reason == kNodeUnavailable || reason == kLongAbsence;
+         reason == kNodeUnavailable || reason == kLongAbsence || reason == kMessagesSkipped;
 }
 
 [[nodiscard]] constexpr std::string_view describe(CloseReason reason) {
@@ -45,6 +47,8 @@ enum class CloseReason : std::uint8_t {
       "this node cannot serve",
       "the cluster has served without this node",
       "the stream of a proxy cannot continue after its move",
+      "this node installed a snapshot, and may have missed messages",
+      "the next node no longer has the messages that the subscriber has missed",
   };
   return kTexts[std::to_underlying(reason)];
 }

@@ -55,6 +55,8 @@ kv_test(proxied
     proxied/closing_test.cpp
     proxied/commands_in_flight_test.cpp
     proxied/proxy_link_test.cpp
+    proxied/stream_caches_test.cpp
     proxied/stream_pops_test.cpp
     proxied/stream_state_test.cpp
+    proxied/stream_subscribers_test.cpp
   DEPENDS frontend proxy fmt::fmt)

@@ -51,6 +51,11 @@ TEST(MemoryBudget, SavedRepliesGetA64thUpTo32MiB) {
   EXPECT_EQ(MemoryBudget{std::size_t{1} << 40U}.saved_reply_bytes, 32U << 20U);
 }
 
+TEST(MemoryBudget, MessageHistoryGetsA64thUpTo16MiB) {
+  EXPECT_EQ(MemoryBudget{256U << 20U}.message_history_bytes, 4U << 20U);
+  EXPECT_EQ(MemoryBudget{std::size_t{1} << 40U}.message_history_bytes, 16U << 20U);
+}
+
 TEST(MemoryBudget, OldVersionsGetA64thUpTo32MiB) {
   EXPECT_EQ(MemoryBudget{256U << 20U}.old_version_bytes, 4U << 20U);
   EXPECT_EQ(MemoryBudget{std::size_t{1} << 40U}.old_version_bytes, 32U << 20U);

@@ -63,6 +63,24 @@ TEST(StreamProtocol, FrameHasAFixedEncoding) {
   EXPECT_EQ(frame, kSampleStreamFrame);
 }
 
+TEST(StreamProtocol, ListenerHasAFixedEncoding) {
+  StreamFrame frame{.journal = "jo", .replaces_journal = true};
+  frame.place.listening = Listening{Index(7), Invalidation::kPush, "wa"};
+  const Bytes encoded = "\x80\0\xC0\0\0\0\0\7\1\002wa\0\1\002jo"s;
+  EXPECT_EQ(header_of(frame), encoded);
+  StreamFrame decoded;
+  for (std::size_t size = 0; size < encoded.size(); ++size)
+    EXPECT_EQ(decode_stream_frame(encoded.substr(0, size), decoded).value(), 0U) << size;
+  EXPECT_EQ(decode_stream_frame(encoded, decoded).value(), encoded.size());
+  EXPECT_EQ(decoded, frame);
+
+  StreamHello hello = kSampleStreamHello;
+  hello.moves_listeners = true;
+  EXPECT_EQ(encode(hello).size(), encode(kSampleStreamHello).size()) << "0.8.0 must accept it";
+  hello.place.listening = frame.place.listening;
+  EXPECT_EQ(decode_stream_hello(encode(hello)), hello);
+}
+
 TEST(StreamProtocol, MalformedFrameIsAnError) {
   const Bytes too_long = header_of({.state = Bytes(2 * kMaxStreamStateBytes, 's')});
   // The last two are incomplete, but a proxy must not collect them without a bound.

@@ -12,13 +12,18 @@ class Closing : public ProxiedTest {
 };
 
 TEST_F(Closing, StreamThatReliesOnItsNodeGetsItsAppliedWritesAndThenCloses) {
-  for (const char* const command : {"SUBSCRIBE c", "PSUBSCRIBE c", "SSUBSCRIBE c", "MONITOR",
-                                    "KV.WATCH p", "CLIENT TRACKING ON", "REPLCONF CAPA EOF"}) {
+  const std::vector<std::pair<const char*, bool>> cases = {
+      {"MONITOR", true},      {"REPLCONF CAPA EOF", true},  {"SUBSCRIBE +switch-master", true},
+      {"SUBSCRIBE c", false}, {"PSUBSCRIBE c", false},      {"SSUBSCRIBE c", false},
+      {"KV.WATCH p", false},  {"CLIENT TRACKING ON", false}};
+  for (const auto& [command, has_new_proxy] : cases) {
     SCOPED_TRACE(command);
     call("DEL k");
+    moves_listeners = has_new_proxy;
     Proxied& user = open("HELLO 3");
     call(user, command);
     EXPECT_TRUE(user.stream.ends_at_move());
+    EXPECT_FALSE(user.stream.is_listening() && !has_new_proxy) << "0.8.0 could not decode that";
     lose(user, "INCR k");
     send(user, "INCR k");
     EXPECT_EQ(move(user), "1");
@@ -28,8 +33,8 @@ TEST_F(Closing, StreamThatReliesOnItsNodeGetsItsAppliedWritesAndThenCloses) {
   }
 }
 
-TEST_F(Closing, StreamCanMoveAgainAfterItsLastSubscription) {
-  Proxied& user = open("SUBSCRIBE c");
+TEST_F(Closing, StreamCanMoveAgainOnceItNoLongerReliesOnItsNode) {
+  Proxied& user = open("SUBSCRIBE +switch-master");
   call(user, "UNSUBSCRIBE");
   move(user);
   EXPECT_EQ(call(user, "INCR k"), "1");

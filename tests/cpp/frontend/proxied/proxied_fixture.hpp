@@ -44,6 +44,7 @@ class ProxiedTest : public ClientsTest {
     Proxied& proxied = streams_.emplace_back();
     proxied.identity = {Bytes(kv::kProxyIdBytes, 'p'), stream_offer(view).value().cluster, 0,
                         streams_.size()};
+    proxied.identity.moves_listeners = moves_listeners;
     attach(proxied);
     if (commands.empty()) return proxied;
     EXPECT_THAT(call(proxied, commands), ::testing::Not(::testing::ContainsRegex("-[A-Z]{3}")));
@@ -102,6 +103,20 @@ class ProxiedTest : public ClientsTest {
     begin_move(proxied, tamper);
     return replies(proxied);
   }
+  // Ends the stream's connection. The node goes on, and keeps its history for resume().
+  void cut(Proxied& proxied) { disconnect(*proxied.socket); }
+  std::string resume(Proxied& proxied) {
+    holds_requests = false;
+    ++epoch;
+    attach(proxied);
+    return settle(proxied);
+  }
+  // Like replies(), but also lets the short pauses of the input pass.
+  std::string settle(Proxied& proxied) {
+    run();
+    for (int i = 0; i < 10; ++i) advance(std::chrono::milliseconds(1));
+    return replies(proxied);
+  }
   // Has the effect of a snapshot or a restart.
   void forget_replies() {
     Bytes meta;
@@ -119,6 +134,7 @@ class ProxiedTest : public ClientsTest {
   }
 
   std::uint64_t epoch = 1;
+  bool moves_listeners = true;  // false for a proxy of version 0.8.0
 
  private:
   std::deque<Proxied> streams_;

@@ -1,5 +1,6 @@
 // Properties that hold for every local command and subcommand.
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <map>
 #include <set>
@@ -100,19 +101,20 @@ class StreamState : public ProxiedTest {
   std::string state_of(const Proxied& proxied) {
     const ClientState& client = *clients.parts().registry.all().at(proxied.socket->id);
     const Listeners& listeners = clients.parts().listeners;
+    const auto watches = listeners.watches.tracking_totals();
     const Transaction& transaction = client.transaction;
     std::string text = fmt::format(
         "resp={} db={} user={},{},{} name={} lib={},{} reply={} readonly={},{} kv={},{} no={},{} "
-        "multi={},{},{},{} failed_watch={} tied={},{},{},{},{},{},{}",
+        "multi={},{},{},{} failed_watch={} id={} channels={} watches={},{} tied={},{},{},{},{}",
         static_cast<int>(client.version), client.database, client.authenticated, client.user,
         client.password.value_or("-"), client.name, client.library_name, client.library_version,
         static_cast<int>(client.reply_mode), client.readonly, client.min_index.value(),
         client.understands_kv_errors, client.chooses_node, client.no_evict, client.no_touch,
         transaction.active(), transaction.failed(), transaction.size(),
-        transaction.selected().value_or(99), transaction.has_failed_watch(),
-        listeners.watches.memory_bytes(client.id), listeners.monitors.connections.size(),
-        client.subscribed.empty(), client.tracking_enabled, client.rdb.accepts_delimiter,
-        client.rdb.is_rdb_only, client.log_proof.first.value());
+        transaction.selected().value_or(99), transaction.has_failed_watch(), client.client_id,
+        client.subscribed.names, listeners.watches.size(), watches.prefixes,
+        listeners.monitors.connections.size(), client.tracking_enabled,
+        client.rdb.accepts_delimiter, client.rdb.is_rdb_only, client.log_proof.first.value());
     for (const kv::Watched& watched : transaction.watched()) {
       text += fmt::format(" watch={},{},{},{}", watched.database, watched.key, watched.revision,
                           watched.field_expiry_ms);
@@ -124,6 +126,8 @@ class StreamState : public ProxiedTest {
 TEST_F(StreamState, SurvivesTwoMovesAfterEveryCommandUnlessTheStreamEnds) {
   for (const char* const before :
        {"PING", "MULTI", "CLIENT REPLY SKIP",
+        "HELLO 3; SUBSCRIBE a; PSUBSCRIBE b; KV.WATCH w; CLIENT TRACKING ON BCAST PREFIX t; CLIENT "
+        "REPLY SKIP",
         "HELLO 3 AUTH ann pw SETNAME old; CLIENT SETINFO LIB-NAME old; CLIENT NO-EVICT ON; "
         "HSETEX h EX 999 FIELDS 1 f v; WATCH h; SELECT 1; WATCH k; READONLY; KV.MININDEX 2"}) {
     for (const SampleCommand& sample : sample_commands()) {
@@ -137,7 +141,7 @@ TEST_F(StreamState, SurvivesTwoMovesAfterEveryCommandUnlessTheStreamEnds) {
         continue;
       const std::string original = state_of(user);
       for (int i = 0; i < 2; ++i) {
-        EXPECT_EQ(move(user), "");
+        EXPECT_THAT(move(user), ::testing::AnyOf("", "[invalidate nil]"));
         ASSERT_TRUE(user.socket->is_open);
         EXPECT_EQ(state_of(user), original);
       }

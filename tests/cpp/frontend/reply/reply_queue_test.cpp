@@ -52,7 +52,7 @@ TEST(ReplyQueue, MessageBehindADiscardedReplyIsDiscarded) {
   wire::OutputBuffer out;
   ReplyQueue queue(out);
   const auto number = queue.add_pending({});
-  queue.fence_messages();
+  queue.hold_messages();
   queue.add_message({"message", nullptr});
   queue.discard_from(number, kMask);
   fill(queue, number, "a");
@@ -64,7 +64,7 @@ TEST(ReplyQueue, SharedMessageWaitsBehindFenceWithoutCopy) {
   wire::OutputBuffer out;
   ReplyQueue queue(out);
   const auto number = queue.add_pending({});
-  queue.fence_messages();
+  queue.hold_messages();
   const std::size_t memory = queue.memory_bytes();
   queue.add_message({"message", nullptr});
   EXPECT_EQ(queue.held_bytes(), 7U);
