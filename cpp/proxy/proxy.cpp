@@ -90,11 +90,11 @@ bool Proxy::has_just_resumed(Instant now) const {
 void Proxy::on_client_end(ClientId id, bool is_reset, Instant now) {
   Client& client = clients_.at(id);
   client.has_hung_up = true;
-  bool awaits_fence = client.stream.awaits_fence();
-  if (mutated(Mutant::kHungUpStreamResumed)) awaits_fence = false;
-  if (awaits_fence && client.stream.has_unanswered_input())
+  bool is_resuming = client.stream.is_resuming();
+  if (mutated(Mutant::kHungUpStreamResumed)) is_resuming = false;
+  if (is_resuming && client.stream.has_unanswered_input())
     return close(client, kAbandonedInput, now);
-  if (is_reset || awaits_fence || client.mode == Mode::kUnused) close(client, {}, now);
+  if (is_reset || is_resuming || client.mode == Mode::kUnused) close(client, {}, now);
 }
 
 // --- their connections to a node ---

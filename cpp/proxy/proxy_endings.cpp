@@ -77,7 +77,7 @@ void Proxy::continue_ending(Client& client, Instant now) {
       return send_held_reply(client);
     }
     client.ending_since = std::min(client.ending_since, now);
-    const bool is_blocked = stream.is_waiting() && !stream.awaits_fence();
+    const bool is_blocked = stream.is_waiting() && !stream.is_resuming();
     const bool is_between_pipelines = wants_input(client.id) &&
                                       now - client.read_at >= kPipelineGap &&
                                       (is_blocked || !stream.has_unanswered_input());
@@ -88,7 +88,7 @@ void Proxy::continue_ending(Client& client, Instant now) {
   }
   if (is_answered) return finish_ending(client, /*is_in_doubt=*/false, now);
   // A node that gets a half-close before the fence does not send the saved replies.
-  if (client.phase != Phase::kAttached || stream.awaits_fence()) return ports_.wake_soon();
+  if (client.phase != Phase::kAttached || stream.is_resuming()) return ports_.wake_soon();
   // The node answers what it has run, cancels a blocking command and drops an incomplete one.
   if (!std::exchange(client.has_hung_up, true)) ports_.end_input(client.id);
 }

@@ -145,7 +145,7 @@ void Proxy::tick(const Measurements& round, Instant now) {
       return drop(client, "its node does not answer", now);
     // No answer will end the stall of a stream whose last command is incomplete.
     if (client.phase == Phase::kAttached && elapsed >= kLongOutage / 2 &&
-        !client.stream.awaits_fence())
+        !client.stream.is_resuming())
       client.stalled_since = Instant::max();
     if (client.phase == Phase::kConnecting && elapsed >= kConnectTimeout)
       detach(client, /*is_node_lost=*/false, now);
@@ -199,7 +199,7 @@ void Proxy::begin_epoch(bool may_answer, Instant now) {
     const bool stays = client.node == node_ && (!has_epoch || client.phase == Phase::kCut);
     if (client.phase == Phase::kLeaving || stays) return;
     // A cache must be empty before any writer gets a reply from the next node.
-    const bool is_busy = client.stream.has_unanswered_input() && !client.stream.awaits_fence() &&
+    const bool is_busy = client.stream.has_unanswered_input() && !client.stream.is_resuming() &&
                          !client.stream.is_listening();
     if (!may_answer || client.phase != Phase::kAttached || !(is_plain || is_busy))
       return detach(client, is_node_lost || client.phase == Phase::kCut, now);
@@ -240,7 +240,7 @@ void Proxy::place(Client& client, Instant now) {
   const bool may_offer = chooser_.is_starting(*node_) && now - client.stalled_since < kOfferWait;
   if (std::ranges::count(client.undecided, node_) > 0) {
     if (now - client.phase_since >= kUndecidedWait || client.undecided.size() >= chooser_.size())
-      return drop(client, "no node knows whether its last write was applied", now);
+      return drop(client, "no node has its last write's reply or its missed messages", now);
     needs_epoch_ = true;
   } else if (client.epoch == epoch_) {
     needs_epoch_ = true;

@@ -28,7 +28,9 @@ constexpr Exposure kExposures[] = {
     {&Protection::without_offer, "node",
      "they are only passed through. They began while the cluster was below feature level 6, or on "
      "a node of version 0.8.0 without an HTTP port"},
-    {&Protection::listening, "subscriber", "a subscription or a cache cannot move"},
+    {&Protection::listening, "subscriber",
+     "they rely on their node, as MONITOR does. Subscribers and caches can move from feature level "
+     "7"},
     {&Protection::over_budget, "memory", "they have too much data in flight"},
 };
 

@@ -47,7 +47,7 @@ Bytes Stream::attach(wire::StreamHello hello, Instant now) {
   frame_.reset();
   Bytes().swap(held_output_);
   has_frame_ = false;
-  is_waiting_ = awaits_fence_ = hello.is_resumed;
+  is_waiting_ = is_resuming_ = hello.is_resumed;
 
   Bytes bytes;
   wire::encode_command(std::to_array<BytesView>({wire::kStreamCommand, encode(hello)}), bytes);
@@ -126,7 +126,7 @@ void Stream::apply(wire::StreamFrame& frame, Progress& progress, Instant now) {
   if (frame.state) state_ = *std::move(frame.state);
   frame.replaces_journal ? journal_.swap(frame.journal) : void(journal_ += frame.journal);
   if (has_advanced) changed_at_ = now;
-  awaits_fence_ &= !has_advanced && !is_decided;
+  is_resuming_ &= !has_advanced && !is_decided;
   is_waiting_ = frame.is_waiting;
   is_login_outdated_ = frame.is_login_outdated;
   is_frame_released_ = false;

@@ -64,10 +64,10 @@ class Stream {
     return is_listening() && !(journal_.empty() && place_.listening->watches.empty());
   }
   [[nodiscard]] bool is_resumed() const { return attachments_ > 1; }
-  // These describe the current node.
+  // These describe the current node. A stream is resuming until that node has decided its writes.
   [[nodiscard]] bool has_frame() const { return has_frame_; }
   [[nodiscard]] bool is_waiting() const { return is_waiting_; }
-  [[nodiscard]] bool awaits_fence() const { return awaits_fence_; }
+  [[nodiscard]] bool is_resuming() const { return is_resuming_; }
   [[nodiscard]] bool is_login_outdated() const { return is_login_outdated_; }
   // Returns false if the node's last frame has said that no node ran the unanswered input.
   [[nodiscard]] bool is_in_doubt() const { return is_in_doubt_; }
@@ -100,7 +100,7 @@ class Stream {
   bool is_frame_released_ = false;
   bool has_frame_ = false;
   bool is_waiting_ = false;
-  bool awaits_fence_ = false;
+  bool is_resuming_ = false;
   bool is_login_outdated_ = false;
   bool is_in_doubt_ = true;
 };

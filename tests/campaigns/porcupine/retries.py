@@ -27,7 +27,7 @@ _RETRIED = {"CLUSTERDOWN", "EXECABORT", "LOADING", "TRYAGAIN"}
 _LONG_OUTAGE_SECONDS = 9.0
 # The reasons in docs/reference/proxy.md#connections-that-close that these faults can cause.
 _ALLOWED_REASONS = {
-    "no node knows whether its last write was applied",
+    "no node has its last write's reply or its missed messages",
     "no node could serve it",
     "no node is reachable",
     "no node is usable",

@@ -296,7 +296,7 @@ TEST_F(ProxyTest, UndecidedStreamTriesEveryNodeAndThenClosesAlone) {
     signal(peer, FrameKind::kUndecided);
     run();
   }
-  expect_dropped(peer, "no node knows whether its last write was applied");
+  expect_dropped(peer, "no node has its last write's reply or its missed messages");
   EXPECT_EQ(other.node, 2);
 }
 
@@ -405,12 +405,24 @@ TEST_F(ProxyTest, MalformedFrameClosesItsConnection) {
   expect_dropped(peer, "its node sent a malformed frame");
 }
 
-TEST_F(ProxyTest, IdleSubscriberClosesAtAMove) {
+TEST_F(ProxyTest, CacheIsEmptiedWhenTheProxyLeavesItsNodeAndDoesNotLinger) {
+  Peer& cache = open("b");
+  wire::StreamPlace place = answered_to(1);
+  place.listening = wire::Listening{Index(1), wire::Invalidation::kPush};
+  proxy.on_node_input(cache.id, frame_bytes({.place = place, .journal = "journal"}), now);
+  signal(open(), FrameKind::kMove);
+  EXPECT_EQ(cache.to_client, to_output(wire::Invalidation::kPush));
+  EXPECT_EQ(cache.node, 1U);
+  EXPECT_EQ(hello_in(cache.to_node).place.listening, place.listening);
+  EXPECT_THAT(cache.to_node, HasSubstr("journal"));
+}
+
+TEST_F(ProxyTest, IdleStreamThatReliesOnItsNodeClosesAtAMove) {
   Peer& peer = open();
   proxy.on_node_input(peer.id, frame_bytes({.place = {1, 1, Index(1), false, true}}), now);
   kill(0);
   run();
-  expect_dropped(peer, "its subscription, cache, backup or large WATCH cannot move");
+  expect_dropped(peer, std::string(wire::kTiedToNode));
 }
 
 TEST_F(ProxyTest, NoOtherNodeGetsTheInputOfAClientThatHasHungUp) {
