@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "base/mutant.hpp"
+#include "kv/state/old_versions.hpp"
 #include "replica/apply/delayed_reply.hpp"
 
 namespace kvcluster::frontend {
@@ -12,22 +13,12 @@ namespace {
 constexpr const char* kOvertakenWriteError =
     "ERR the command was not applied, because its node failed and a later command of this "
     "connection was applied. Retry it if that order is acceptable.";
-constexpr const char* kOvertakenReadError =
-    "ERR the reply to this read was lost when its node failed, and its keys may have changed "
-    "since. Repeat the read.";
+constexpr const char* kOvertakenWaitError =
+    "ERR the reply to this read was lost when its node failed, and the meaning of $ is no longer "
+    "known. Repeat the read.";
 constexpr const char* kFatalCommandError =
     "ERR the command was not applied. Two nodes failed while they were running it, so it was not "
     "given to a third.";
-
-bool names_its_keys(const kv::Command& command) {
-  return command.has(kv::Command::kReadonly) && !command.has(kv::Command::kSorts) &&
-         command.group != "scripting" && command.group != "stream";
-}
-
-// A collision only causes an error for a read that could have run again.
-std::size_t key_hash(kv::Database database, BytesView key) {
-  return std::hash<BytesView>()(key) + database;
-}
 
 }  // namespace
 
@@ -92,18 +83,19 @@ void InputInDoubt::replace(std::uint64_t id, std::uint64_t position) {
       id, kv::Reply::error(is_fatal(position) ? kFatalCommandError : kOvertakenWriteError));
 }
 
-void InputInDoubt::on_read(std::uint64_t id, const kv::Command& command, Args args) {
+void InputInDoubt::on_read(std::uint64_t id, const kv::Command& command, Args args,
+                           replica::RequestBatch& batch) {
   if (saved_.empty()) return;
   if (mutated(Mutant::kOvertakenReadRuns)) return;
-  RepeatedRead read{saved_.front().index, client_.database, {}, command.name == "watch"};
-  if (read.is_watch || names_its_keys(command)) {
-    for (const BytesView key : kv::extract_keys(command, args)) {
-      read.keys.emplace_back(key);
-      changed_at_.try_emplace(key_hash(read.database, key));
-    }
+  RepeatedRead read{saved_.front().index};
+  // The wait has ended before the write. With $, any of the entries may have ended it.
+  if (command.has(kv::Command::kBlocking)) {
+    read.if_empty = std::ranges::count(args, "$") > 0 ? kv::Reply::error(kOvertakenWaitError)
+                                                      : kv::Reply::nil();
   }
-  first_write_ = first_write_ == Index{} ? read.write : first_write_;
-  cursor_ = {first_write_};
+  Bytes tag;
+  kv::encode(kv::PastTag{read.write}, tag);
+  batch.prepend(tag);
   replacements_.emplace(id, std::move(read));
 }
 
@@ -112,8 +104,7 @@ bool InputInDoubt::on_completion(replica::Completion& completion) {
   auto replacement = replacements_.extract(completion.id);
   if (replacement.empty()) return false;
   if (const auto* const read = std::get_if<RepeatedRead>(&replacement.mapped()))
-    return completion.outcome == kReplied && !check(*read, completion.reply);
-  if (replacements_.empty()) changed_at_.clear();
+    return completion.outcome == kReplied && finish(*read, completion.reply);
   completion.outcome = kReplied;
   auto* const saved = std::get_if<kv::SavedReply>(&replacement.mapped());
   if (saved == nullptr) {
@@ -130,48 +121,15 @@ bool InputInDoubt::on_completion(replica::Completion& completion) {
   return late.has_value();
 }
 
-// The state is at least as new as the one that the read has seen.
-bool InputInDoubt::has_changed(const RepeatedRead& read, BytesView key) {
+// Returns true if the move has turned the reply into an error.
+bool InputInDoubt::finish(const RepeatedRead& read, kv::Reply& reply) const {
+  // An array holds the positions at which XREAD would wait.
+  if (read.if_empty && std::holds_alternative<kv::Array>(reply.value)) {
+    reply = *read.if_empty;
+    return reply.is_error();
+  }
   const kv::StateMachine* const state = view_.state();
-  const node::ChangeRing* const ring = view_.changes();
-  if (state == nullptr || ring == nullptr) return true;
-  const kv::KeyLookup lookup = state->keyspace().find(read.database, key, state->cluster_time());
-  if (state->keyspace().last_revision(lookup) >= read.write.value()) return true;
-  if (lookup.stored) {
-    return !read.is_watch && (kv::is_stream(lookup.record.type) ||
-                              kv::has_passed(lookup.record.first_expiry(), view_.estimated_time()));
-  }
-  if (ring->oldest() > read.write) return true;
-  read_history(*ring);
-  return changed_at_.at(key_hash(read.database, key)) >= read.write;
-}
-
-void InputInDoubt::read_history(const node::ChangeRing& ring) {
-  if (cursor_.next < ring.oldest()) cursor_ = {ring.oldest()};
-  std::vector<Index*> changed;
-  const node::ChangeRing::Visitor visit = [&](const kv::Change& change) {
-    const auto found = changed_at_.find(key_hash(change.database, change.key));
-    if (found != changed_at_.end()) changed.push_back(&found->second);
-  };
-  for (; const auto revision = ring.read(cursor_, visit); changed.clear()) {
-    for (Index* const index : changed) *index = std::max(*index, *revision);
-  }
-}
-
-// Returns false if it has replaced the reply with an error.
-bool InputInDoubt::check(const RepeatedRead& read, kv::Reply& reply) {
-  const auto is_changed = [&](BytesView key) { return has_changed(read, key); };
-  if (!read.keys.empty() && std::ranges::none_of(read.keys, is_changed)) return true;
-  auto* const revisions = std::get_if<kv::Array>(&reply.value);
-  if (!read.is_watch) {
-    reply = kv::Reply::error(kOvertakenReadError);
-  } else if (revisions != nullptr) {
-    // No key has the revision 1, which is that of the genesis, so EXEC finds a conflict.
-    for (std::size_t i = 0; i < read.keys.size(); ++i) {
-      if (is_changed(read.keys[i])) revisions->items.at(2 * i) = kv::Reply::integer(1);
-    }
-  }
-  return read.is_watch;
+  return reply.is_error() && (state == nullptr || !state->old_versions().covers(read.write));
 }
 
 }  // namespace kvcluster::frontend

@@ -12,7 +12,6 @@
 
 #include "frontend/handler/local_command.hpp"
 #include "kv/machine/saved_replies.hpp"
-#include "node/change_ring.hpp"
 #include "wire/stream_protocol.hpp"
 
 namespace kvcluster::frontend {
@@ -49,8 +48,10 @@ class InputInDoubt {
   [[nodiscard]] kv::SavedReply take_reply();
   // Requires: fate() is not kRuns.
   void replace(std::uint64_t id, std::uint64_t position);
-  // The read `id` runs again. Its reply is checked if it precedes an applied write.
-  void on_read(std::uint64_t id, const kv::Command& command, Args args);
+  // The read `id` runs again. If it precedes an applied write, its request, which is open in
+  // `batch`, is changed to see the state before that write.
+  void on_read(std::uint64_t id, const kv::Command& command, Args args,
+               replica::RequestBatch& batch);
 
   // Returns true if it has put an error in place of the result.
   [[nodiscard]] bool on_completion(replica::Completion& completion);
@@ -59,9 +60,8 @@ class InputInDoubt {
  private:
   struct RepeatedRead {
     Index write;  // the next applied write
-    kv::Database database = 0;
-    std::vector<Bytes> keys{};  // empty if the read does not name all of them
-    bool is_watch = false;
+    // The result of a blocking read that finds nothing.
+    std::optional<kv::Reply> if_empty{};
   };
   using Replacement = std::variant<kv::SavedReply, kv::Reply, RepeatedRead>;
 
@@ -69,20 +69,13 @@ class InputInDoubt {
   [[nodiscard]] bool is_fatal(std::uint64_t position) const {
     return position <= hello_.fatal && saved_.empty();
   }
-  [[nodiscard]] bool has_changed(const RepeatedRead& read, BytesView key);
-  void read_history(const node::ChangeRing& ring);
-  [[nodiscard]] bool check(const RepeatedRead& read, kv::Reply& reply);
+  [[nodiscard]] bool finish(const RepeatedRead& read, kv::Reply& reply) const;
 
   const NodeView& view_;
   ClientState& client_;
   const wire::StreamHello& hello_;
   std::deque<kv::SavedReply> saved_;                   // of the commands that have not been parsed
   std::map<std::uint64_t, Replacement> replacements_;  // by request ID
-  // The last change of each key of the repeated reads, by its hash. One pass over the history
-  // serves all reads that have been parsed.
-  std::map<std::size_t, Index> changed_at_;
-  node::ChangeRing::Cursor cursor_{};
-  Index first_write_;  // of any repeated read
   std::size_t memory_bytes_ = 0;
   bool is_decidable_ = false;
 };

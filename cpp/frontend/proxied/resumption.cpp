@@ -161,7 +161,7 @@ bool Resumption::prepare(std::uint64_t id, Mode mode, const kv::Command* read, A
   if (is_write && (phase_ != Phase::kRunning || span_.origin() < Origin::kInDoubt))
     fate = kUndecided;
   if (fate == kRuns) {
-    if (is_in_doubt && !is_write) doubt_.on_read(id, *read, args);
+    if (is_in_doubt && !is_write) doubt_.on_read(id, *read, args, batch_);
     return true;
   }
   batch_.cancel();

@@ -191,8 +191,14 @@ TEST_F(InFlight, ReadRunsAgain) {
   EXPECT_EQ(move(user), "1 new 2");
 }
 
-TEST_F(InFlight, ReadBeforeAnAppliedWriteRunsAgainIfItsKeysAreUnchanged) {
-  EXPECT_EQ(after_loss("SET a 1; MGET a missing; INCR k"), "OK [1 nil] 1");
+TEST_F(InFlight, ReadBeforeAnAppliedWriteGetsItsOldValue) {
+  call("SET session alice; XADD s 1-1 f v");
+  lose(user,
+       "GET session; TTL session; EXPIRE session 9; GET k; INCR k; GET k; XLEN s; "
+       "MULTI; GET k; DBSIZE; EXEC; EVAL_RO \"return redis.call('GET','k')\" 0; DEL k s");
+  call("MSET session bob k 7");
+  EXPECT_EQ(move(user), "alice -1 1 nil 1 1 1 OK QUEUED QUEUED [1 3] 1 2");
+  EXPECT_EQ(user.errors, 0U);
 }
 
 TEST_F(InFlight, ReadBeforeAnAppliedWriteNeverSeesALaterState) {
@@ -217,36 +223,43 @@ TEST_F(InFlight, ReadBeforeAnAppliedWriteNeverSeesALaterState) {
            {"SORT_RO l GET *", "INCR k"},
            {"EVAL_RO \"return redis.call('GET','k')\" 1 h", "INCR k"},
        }) {
-    call(
-        "FLUSHALL; SELECT 2; MSET k 2 other 2; SELECT 0; SET k 1; HSET h f v; RPUSH l 1; "
-        "XADD s * f v; XGROUP CREATE s g 0");
-    EXPECT_THAT(after_loss(fmt::format("{};{}", read, write)), MatchesRegex(lost_read + ".*"))
-        << read << write;
+    for (const bool has_old_versions : {true, false}) {
+      state.set_old_version_bytes(has_old_versions ? 1U << 20U : 0);
+      call(
+          "FLUSHALL; SELECT 2; MSET k 2 other 2; SELECT 0; SET k 1; HSET h f v; RPUSH l 1; "
+          "XADD s * f v; XGROUP CREATE s g 0");
+      const std::string before = call(user, read);
+      const std::uint64_t errors = user.errors;
+      EXPECT_THAT(after_loss(fmt::format("{};{}", read, write)),
+                  StartsWith(has_old_versions ? before + " " : "-ERR the reply to this read"))
+          << read << write;
+      EXPECT_EQ(user.errors - errors, has_old_versions ? 0U : 1U) << read << write;
+    }
   }
 }
 
-TEST_F(InFlight, EachMissingKeyIsComparedWithTheWriteThatFollowedItsRead) {
-  call("MSET early 1 late 1");
-  EXPECT_THAT(after_loss("GET never; DEL early; GET early; GET late; DEL late; GET late; INCR k"),
-              MatchesRegex("nil 1 nil " + lost_read + "1 nil 1"));
-}
-
-TEST_F(InFlight, ReadBeforeAnAppliedWriteFailsIfItsKeyHasChangedOrExpiredSince) {
-  call("SET changed 1; SET expiring 1 PX 100");
-  lose(user, "GET changed; GET expiring; INCR k");
+TEST_F(InFlight, ReadWithoutOldVersionsRunsAgainIfItsKeysAreUnchanged) {
+  state.set_old_version_bytes(0);
+  call("MSET a 1 changed 1; HSET h f v; SET expiring 1 PX 100");
+  lose(user, "GET a; HGET h f; GET changed; GET expiring; INCR k");
   call("INCR changed");
   view.time += milliseconds(200);
-  EXPECT_THAT(move(user), MatchesRegex(lost_read + lost_read + "1"));
+  EXPECT_THAT(move(user), MatchesRegex("1 v " + lost_read + lost_read + "1"));
 }
 
-TEST_F(InFlight, ReadBeforeAnAppliedWriteFailsIfItsKeyHasBeenPurgedSince) {
-  call("SET expiring 1 PX 100");
-  lose(user, "GET expiring; INCR k");
+TEST_F(InFlight, ReadBeforeAnAppliedWriteHasTheTimeOfThatWrite) {
+  call("SET early 1 PX 50; SET late 1 PX 150");
+  view.time += milliseconds(100);
+  lose(user, "GET early; GET late; PTTL late; INCR k");
   view.time += milliseconds(200);
-  Bytes purge;
-  kv::StateMachine::encode_purge_entry(view.wall(), purge);
-  state.apply({state.applied().next(), Term(1)}, purge);
-  EXPECT_THAT(move(user), MatchesRegex(lost_read + "1"));
+  EXPECT_EQ(move(user), "nil 1 50 1");
+}
+
+TEST_F(InFlight, XreadThatHasTimedOutBeforeAnAppliedWriteIsNilUnlessItUsesDollar) {
+  lose(user, "XREAD BLOCK 1 STREAMS s 0; XREAD BLOCK 1 STREAMS s $; XADD s 1-1 f v");
+  for (int i = 0; i < 2; ++i) advance(seconds(1));
+  EXPECT_THAT(move(user), MatchesRegex("nil " + lost_read + "1-1"));
+  EXPECT_EQ(user.errors, 1U);
 }
 
 TEST_F(InFlight, ExecCommitsOnlyIfTheWatchedKeysAreUnchanged) {
@@ -260,8 +273,10 @@ TEST_F(InFlight, ExecCommitsOnlyIfTheWatchedKeysAreUnchanged) {
 }
 
 TEST_F(InFlight, RepeatedWatchNoticesTheWritesThatFollowedIt) {
-  for (const char* const write : {"INCR k", "DEL k"}) {
-    after_loss(Bytes("WATCH k;") + write);
+  for (const auto& [write, bytes] : {std::pair("INCR k", 0U), std::pair("DEL k", 0U),
+                                     std::pair("INCR k", 9000U), std::pair("DEL k", 9000U)}) {
+    state.set_old_version_bytes(bytes);
+    EXPECT_THAT(after_loss(Bytes("WATCH k;") + write), StartsWith("OK "));
     move(user);
     EXPECT_EQ(call(user, "MULTI; INCR n; EXEC"), "OK QUEUED nil") << write;
   }
