@@ -8,7 +8,9 @@ kv_layer(sim
           resp/eviction.cpp resp/listeners.cpp resp/locks.cpp resp/pipelines.cpp resp/queues.cpp resp/revocations.cpp
           resp/expiry.cpp resp/hang_ups.cpp resp/jobs.cpp resp/transactions.cpp
           resp/availability.cpp resp/impatience.cpp resp/job_records.cpp resp/outages.cpp resp/write_order.cpp
-          resp/patience.cpp resp/push_order.cpp
+          resp/patience.cpp resp/push_order.cpp resp/pushes.cpp
+          proxy/application.cpp proxy/checked_connection.cpp proxy/feed.cpp proxy/service_record.cpp
+          proxy/proxied_caches.cpp proxy/proxied_reads.cpp proxy/proxied_subscribers.cpp proxy/proxied_watches.cpp
           proxy/proxied_jobs.cpp proxy/proxied_pipelines.cpp proxy/proxied_workloads.cpp
           proxy/simulated_proxy.cpp
   DEPENDS base raft kv replica node wire storage settings frontend proxy disk check

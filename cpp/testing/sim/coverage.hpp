@@ -129,6 +129,7 @@ namespace kvcluster::sim {
   X(StreamError, "a command got an error instead of continuing after a move") \
   X(StreamClosed, "a proxy closed a connection after a failure")              \
   X(StreamEnded, "a stopping proxy ended a connection without a doubt")       \
+  X(ListenerMoved, "a listener behind a proxy received a push after a move")  \
   X(StreamReleased, "a stream exceeded the memory budget of its proxy")       \
   X(StateHashesCompared, "state checksums were compared")
 

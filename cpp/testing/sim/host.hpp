@@ -68,6 +68,8 @@ struct World {
   // These observe each message between nodes. They receive its sender or its receiver.
   std::function<void(std::uint8_t, const replica::PeerMessage&)> on_sent{};
   std::function<void(std::uint8_t, const replica::PeerMessage&)> on_delivered{};
+  // Observes the messages that each node applies, and those that it skips.
+  std::function<void(std::uint8_t, const node::AppliedEvents&)> on_notified{};
   // Receives what the nodes log, except for debug messages.
   std::function<void(std::uint8_t, node::LogLevel, std::string_view,
                      std::initializer_list<node::LogField>)>

@@ -52,6 +52,7 @@ void Host::complete(replica::Completion&& completion) {
 
 void Host::notify(const node::AppliedEvents& events) {
   world_.clients.notify(id_, events);
+  if (world_.on_notified) world_.on_notified(id_, events);
   frontend_->clients().notify(events);
 }
 

@@ -178,6 +178,7 @@ void randomize_outages(Random random, Profile& profile) {
 // The data of its clients would exceed the quota of a run with evictions.
 void randomize_proxy(Random random, Profile& profile) {
   profile.proxy = !profile.eviction && random.chance(1, 4);
+  if (profile.proxy) profile.event_classes = "$xK";
   if (random.chance(1, 5)) profile.saved_reply_bytes = 1300;  // about two replies
   if (random.chance(1, 8)) profile.proxy_held_bytes = 400;
   profile.proxy_link_fault_permille = pick<std::uint32_t>(random, {0, 5, 20});

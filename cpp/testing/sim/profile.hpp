@@ -109,6 +109,7 @@ struct Profile {
   // Clients that speak RESP (resp/workloads.hpp)
   settings::FollowerMode follower_mode = settings::FollowerMode::kProxy;
   settings::ClientLimits client_limits;
+  std::string event_classes;  // the setting notify-keyspace-events
   bool locks = false;
   bool expiry = false;
   bool transactions = false;

@@ -59,7 +59,7 @@ TEST(Simulation, CheckedSeedsReachRarePaths) {
         Path::kTransactionAborted, Path::kWriteTransaction,  Path::kReadTransaction,
         Path::kDryRunCompared,     Path::kDryRunReplaced,    Path::kPopWoken,
         Path::kMessageDelivered,   Path::kSnapshotContinued, Path::kStreamResumed,
-        Path::kStreamEnded}) {
+        Path::kStreamEnded,        Path::kListenerMoved}) {
     while (coverage.count(path) == 0 && seed < kLastSeed) {
       coverage.add(simulate(options_for(++seed)).coverage);
     }

@@ -10,6 +10,7 @@ void PubSubChecker::deliver(std::uint8_t node, const node::AppliedEvents& events
   Subscriber& subscriber = subscribers_[node];
   subscriber.skipped_to = std::max(subscriber.skipped_to, events.skipped_to);
   for (const auto& [index, publication] : events.messages) {
+    if (publication.channel.starts_with("__keyspace@")) continue;  // their texts repeat
     const Bytes& text = publication.message;
     MessageState& state = messages_[text];
     if (state.failed) report(node, text, "was delivered after its request failed");

@@ -3,7 +3,8 @@
 // An acknowledged write is applied once and in order, and a write that got an error never is. A
 // read sees exactly the earlier writes. A transaction commits if and only if its watched list is
 // unchanged. The database, the name and an open transaction last as long as the connection. A
-// planned stop of the proxy applies no unanswered write, unless the proxy reports a failure.
+// planned stop of the proxy applies no unanswered write, unless the proxy reports a failure. Every
+// error and every close needs a stated limit.
 #include <fmt/ranges.h>
 
 #include <algorithm>
@@ -16,7 +17,7 @@ namespace {
 
 constexpr const char* kPushScript = "return redis.call('RPUSH', KEYS[1], ARGV[1])";
 
-bool is_push(const std::vector<Bytes>& command) {
+bool appends(const std::vector<Bytes>& command) {
   return command[0] == "RPUSH" || command[0] == "EVAL";
 }
 
@@ -66,7 +67,7 @@ Task ProxiedWorkloads::send_pipelines(RespClient& client) {
   Random& random = client.random();
   for (;;) {
     co_await client.sleep_up_to(std::chrono::milliseconds(500));
-    const auto connection = connect(client);
+    CheckedConnection connection = connect_checked(client);
     Session session{unique_value()};
     for (bool is_first = true; client.is_open(); is_first = false) {
       if (!is_first && random.chance(2, 3))
@@ -74,11 +75,12 @@ Task ProxiedWorkloads::send_pipelines(RespClient& client) {
       std::vector<Words> commands = make_pipeline(random, session);
       if (is_first) commands.insert(commands.begin(), {"SELECT", std::to_string(kFirstDatabase)});
       for (const Words& command : commands) client.send(command);
+      connection.on_sent();
       // Until their replies arrive, the values count as unknown in both databases.
       const auto set_unknown = [&](std::span<const Words> unanswered) {
         std::vector<Bytes> values = session.queued.value_or(std::vector<Bytes>());
         for (const Words& command : unanswered) {
-          if (is_push(command)) values.push_back(command.back());
+          if (appends(command)) values.push_back(command.back());
         }
         for (const int offset : {0, 1})
           lists_[{static_cast<kv::Database>(kFirstDatabase + offset), session.key}].unknown =
@@ -89,7 +91,8 @@ Task ProxiedWorkloads::send_pipelines(RespClient& client) {
         const Response response = co_await client.listen(kMaxPause);
         if (!response.reply && client.is_open())
           client.report(Check::kProxy, "the pause never ends");
-        if (!response.reply && connection->has_ended_without_doubt()) {
+        connection.check(rest.front(), response);
+        if (!response.reply && connection.end().has_ended_without_doubt()) {
           session.queued.reset();
           set_unknown({});
         }
@@ -99,6 +102,7 @@ Task ProxiedWorkloads::send_pipelines(RespClient& client) {
         }
         check_reply(client, session, rest.front(), response);
         set_unknown(rest.subspan(1));
+        if (rest.size() == 1) connection.on_answered();
       }
     }
   }
@@ -116,8 +120,8 @@ void ProxiedWorkloads::check_reply(RespClient& client, Session& session, const W
   if (session.queued) {
     session.queued->push_back(command.back());
     expected = "QUEUED";
-  } else if (is_push(command) || name == "LLEN") {
-    if (is_push(command)) list.push_back(command.back());
+  } else if (appends(command) || name == "LLEN") {
+    if (appends(command)) list.push_back(command.back());
     expected = std::to_string(list.size());
   } else if (name == "LRANGE") {
     expected = fmt::format(

@@ -21,6 +21,39 @@ ProxiedWorkloads::ProxiedWorkloads(World& world, const Hosts& hosts, Pause pause
   tasks_.push_back(take_locks(new_client()));
   tasks_.push_back(give_up(new_client()));
   tasks_.push_back(restart_proxies(new_client()));
+  tasks_.push_back(record_service(new_client()));
+  tasks_.push_back(publish_directly(new_client()));
+  const auto [make_target, make_redirecting] = redirected_cache();
+  for (const Application::Factory& make : std::vector<Application::Factory>{
+           make_subscriber, make_subscriber, make_subscriber, make_cache, make_target,
+           make_redirecting, make_watcher, make_reader})
+    tasks_.push_back(run_application(new_client(), make));
+  world_.on_notified = [this](std::uint8_t node, const node::AppliedEvents& events) {
+    feed_.record(node, events);
+    if (events.skipped_to != Index{}) service_.on_snapshot(node, events.skipped_to);
+  };
+}
+
+Task ProxiedWorkloads::record_service(RespClient& timer) {
+  for (;;) {
+    co_await timer.sleep(ServiceRecord::kInterval);
+    if (!proxies_.empty()) service_.sample(proxies_.back());
+  }
+}
+
+// The clients of a proxy write nothing while it moves.
+Task ProxiedWorkloads::publish_directly(RespClient& client) {
+  for (;;) {
+    co_await client.sleep_up_to(std::chrono::milliseconds(400));
+    client.maybe_reconnect();
+    Response response = co_await client.call("SELECT", Feed::kDatabase);
+    if (!response.ok()) continue;
+    const Words command = client.random().chance(1, 8) ? Words{"INCR", Feed::kCachedKey}
+                                                       : feed_.make_write(client.random());
+    client.send(command);
+    response = co_await client.receive();
+    if (response.ok()) feed_.on_reply(client, command, response);
+  }
 }
 
 // Half of the runs keep their proxy, so that their connections last through many faults.
@@ -47,6 +80,11 @@ std::shared_ptr<SimulatedProxy::Connection> ProxiedWorkloads::connect(RespClient
   return connection;
 }
 
+CheckedConnection ProxiedWorkloads::connect_checked(RespClient& client) {
+  std::shared_ptr<SimulatedProxy::Connection> connection = connect(client);
+  return {world_, service_, proxies_.back(), client, std::move(connection)};
+}
+
 const Host* ProxiedWorkloads::newest_host() const {
   const Host* newest = nullptr;
   for (const auto& host : std::span(hosts_).subspan(1)) {
@@ -60,6 +98,7 @@ const Host* ProxiedWorkloads::newest_host() const {
 }
 
 void ProxiedWorkloads::stop() {
+  world_.on_notified = nullptr;
   for (RespClient& client : clients_) client.stop();
   for (SimulatedProxy& each : proxies_) {
     each.stop();

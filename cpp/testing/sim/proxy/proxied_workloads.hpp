@@ -9,7 +9,7 @@
 #include <map>
 #include <vector>
 
-#include "testing/sim/proxy/simulated_proxy.hpp"
+#include "testing/sim/proxy/application.hpp"
 
 namespace kvcluster::sim {
 
@@ -25,7 +25,6 @@ class ProxiedWorkloads {
   void check_stored(const Host& host) const;
 
  private:
-  using Words = std::vector<Bytes>;
   // The proxy waits for ten seconds for a node, which may then wait as long for a leader.
   static constexpr Duration kMaxPause = std::chrono::seconds(60);
   // The databases that no other workload uses.
@@ -41,10 +40,16 @@ class ProxiedWorkloads {
   [[nodiscard]] Instant now() const { return world_.scheduler.now(); }
   [[nodiscard]] Bytes unique_value() { return fmt::format("p{}:", ++last_value_); }
   Task restart_proxies(RespClient& timer);
+  Task record_service(RespClient& timer);
+  Task publish_directly(RespClient& client);
   // Starts the next proxy if the last one accepts no more clients.
   std::shared_ptr<SimulatedProxy::Connection> connect(RespClient& client);
+  [[nodiscard]] CheckedConnection connect_checked(RespClient& client);
   // Returns a healthy node that has applied all committed entries, or nullptr.
   [[nodiscard]] const Host* newest_host() const;
+
+  // application.cpp
+  Task run_application(RespClient& client, Application::Factory make);
 
   // proxied_pipelines.cpp
   Task send_pipelines(RespClient& client);
@@ -64,6 +69,8 @@ class ProxiedWorkloads {
   World& world_;
   const Hosts& hosts_;
   Pause pause_;
+  ServiceRecord service_{world_, hosts_};
+  Feed feed_{world_};
   std::deque<SimulatedProxy> proxies_;  // all but the last one are stopping or have stopped
   std::deque<RespClient> clients_;
   std::vector<Task> tasks_;

@@ -1,5 +1,6 @@
 #include "testing/sim/proxy/simulated_proxy.hpp"
 
+#include <algorithm>
 #include <numeric>
 #include <utility>
 
@@ -48,6 +49,11 @@ void SimulatedProxy::soon(std::function<void()> action) {
 
 void SimulatedProxy::log(std::string_view line) {
   if (world_.trace.with_timeline()) world_.trace.record(now() - kOrigin, 0, "proxy", Bytes(line));
+}
+
+bool SimulatedProxy::reaches(std::uint8_t id) const {
+  const auto node = static_cast<NodeIndex>(std::ranges::find(order_, id) - order_.begin());
+  return !is_down(node) && !world_.network.is_isolated(id);
 }
 
 // --- a planned stop ---
@@ -129,7 +135,8 @@ void SimulatedProxy::connect(ClientId client, NodeIndex node) {
 }
 
 void SimulatedProxy::on_connected(Connection& connection, Outcome outcome) {
-  if (outcome == Outcome::kPassed) connection.attached_at_ = now();
+  connection.is_attached_ = outcome == Outcome::kPassed;
+  if (connection.is_attached_) connection.attached_at_ = now();
   proxy_.on_connected(connection.id_, {outcome, "refused", now()}, now());
   read_client(connection);
 }
@@ -137,6 +144,7 @@ void SimulatedProxy::on_connected(Connection& connection, Outcome outcome) {
 void SimulatedProxy::disconnect(ClientId client) {
   Connection& connection = *connections_.at(client);
   ++connection.attempts_;
+  connection.is_attached_ = false;
   connection.channel_.reset();
   connection.link_.reset();
 }

@@ -37,6 +37,8 @@ class SimulatedProxy final : proxy::Ports, proxy::Prober::Ports {
     const auto node = proxy_.chooser().node_in_use();
     return node ? order_[*node] : 0;
   }
+  // Returns false while a fault separates the proxy from that node.
+  [[nodiscard]] bool reaches(std::uint8_t id) const;
   // Has the effect of SIGTERM.
   void shut_down();
   [[nodiscard]] bool accepts_clients() const { return proxy_.accepts_clients(now()); }
@@ -159,7 +161,7 @@ class SimulatedProxy::Connection final : public ClientEnd,
   // The time at which the proxy last sent something to a node.
   [[nodiscard]] Instant sent_at() const { return sent_at_; }
   // The node's end of its link, or nullptr.
-  [[nodiscard]] const ClientStream* node() const { return link_ ? link_->node() : nullptr; }
+  [[nodiscard]] const ClientStream* node() const { return is_attached_ ? link_->node() : nullptr; }
 
  private:
   friend class SimulatedProxy;
@@ -178,6 +180,7 @@ class SimulatedProxy::Connection final : public ClientEnd,
   Instant sent_at_{};
   bool has_hung_up_ = false;
   bool is_hang_up_read_ = false;
+  bool is_attached_ = false;
   bool is_stream_ = false;
   bool has_ended_without_doubt_ = false;
   bool is_closed_ = false;

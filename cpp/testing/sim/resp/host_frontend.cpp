@@ -15,6 +15,7 @@ settings::NodeOptions frontend_options(const Profile& profile, const replica::Op
   options.id = replica.raft.self;
   options.follower_mode = profile.follower_mode;
   options.client_limits = profile.client_limits;
+  options.notify_keyspace_events = profile.event_classes;
   options.request_timeout = replica.request_timeout;
   options.election_timeout = {replica.raft.election_timeout_min, replica.raft.election_timeout_max};
   options.leader_wait = replica.leader_wait;

@@ -6,6 +6,7 @@
 // without a leader closes its listeners.
 #include <algorithm>
 
+#include "testing/sim/resp/pushes.hpp"
 #include "testing/sim/resp/workloads.hpp"
 
 namespace kvcluster::sim {
@@ -17,15 +18,6 @@ constexpr const char* kAnnounceScript =
 
 std::int64_t counter_on_node(const RespClient& client) {
   return to_number(client.peek({"GET", kCounter}));
-}
-
-// Returns the values in a message or in a push of KV.WATCH.
-std::vector<std::int64_t> announced_values(std::span<const kv::Reply> push) {
-  if (to_text(push.front()) != "kv.watch") return {to_number(push.back())};
-  std::vector<std::int64_t> values;
-  for (const kv::Reply& change : std::get<kv::Array>(push.back().value).items)
-    values.push_back(to_number(std::get<kv::Array>(change.value).items.back()));
-  return values;
 }
 
 // Reports a listener that still lacks a value that its node already had at the previous sample.
@@ -73,25 +65,16 @@ Task RespWorkloads::subscribe(RespClient& client) {
 
     const Instant start = now();
     const Instant end = start + std::chrono::seconds(random.chance(1, 4) ? 20 : 1);
-    // The first value may be anywhere between these bounds, and each later one is determined.
-    std::int64_t min_next = before_start + 1;
-    std::int64_t max_next = std::max(before_start, counter_on_node(client)) + 1;
+    CounterSequence values(before_start + 1, std::max(before_start, counter_on_node(client)) + 1);
     for (LagCheck lag; client.is_open() && now() < end;) {
       if (random.chance(1, 20)) client.send("PING");
       response = co_await client.listen(kSampleInterval);
       check_has_leader(client, start);
-      if (!response.reply) lag.sample(client, max_next - 1);
-      const Bytes kind = response.items().empty() ? "pong" : to_text(response.items().front());
-      if (kind == "kv.unwatch") break;
-      if (kind == "pong") continue;
-      for (const std::int64_t value : announced_values(response.items())) {
-        if (value < min_next || value > max_next) {
-          client.report(Check::kListeners, fmt::format("{} received {}, but expected {} to {}",
-                                                       command, value, min_next, max_next));
-        }
-        min_next = max_next = value + 1;
-        world_.coverage.hit(Path::kListenerNotified);
-      }
+      if (!response.reply) lag.sample(client, values.known());
+      if (is_push(response, "kv.unwatch")) break;
+      if (response.items().empty() || is_push(response, "pong")) continue;
+      values.receive(client, response);
+      world_.coverage.hit(Path::kListenerNotified);
     }
   }
 }

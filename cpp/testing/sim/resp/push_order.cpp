@@ -5,41 +5,18 @@
 // the writes that were acknowledged before it began. UNSUBSCRIBE succeeds, and is confirmed after
 // the messages that were acknowledged before it, unless its node has been behind or without a
 // leader for as long as an election takes.
-#include <algorithm>
-#include <map>
-
+#include "testing/sim/resp/pushes.hpp"
 #include "testing/sim/resp/workloads.hpp"
 
 namespace kvcluster::sim {
-namespace {
-
-using Cache = std::map<Bytes, std::int64_t>;
-
-bool is_push(const Response& response, BytesView kind) {
-  return !response.items().empty() && to_text(response.items().front()) == kind;
-}
-
-// Returns false unless `response` is an invalidation.
-bool invalidate(Cache& cache, const Response& response) {
-  if (!is_push(response, "invalidate")) return false;
-  const Response keys{response.items().back()};
-  if (keys.is_nil()) cache.clear();
-  for (const kv::Reply& key : keys.items()) cache.erase(to_text(key));
-  return true;
-}
-
-}  // namespace
 
 Task RespWorkloads::read_through_cache(RespClient& client, RespClient& writer) {
-  // A fifth allows for timers and clock drift.
-  const Duration max_hold =
-      std::min<Duration>(std::chrono::seconds(1), world_.profile.replica.request_timeout) * 4 / 5;
   for (;;) {
     co_await client.sleep_up_to(std::chrono::milliseconds(600));
     client.connect_to(client.choose_host(/*any_node=*/false), Link::kPrompt);
     co_await client.call("HELLO", 3);
     Response response = co_await client.call("CLIENT", "TRACKING", "ON");
-    Cache cache;
+    CachedCounters cache;
     for (int round = 0; round < 5 && response.ok(); ++round) {
       co_await client.sleep_up_to(std::chrono::milliseconds(600));
       response = co_await client.call("GET", "c");
@@ -60,9 +37,7 @@ Task RespWorkloads::read_through_cache(RespClient& client, RespClient& writer) {
       if (!response.ok()) break;
       if (is_own_write) {
         invalidate(cache, co_await client.listen({}));
-        if (!client.is_open() || now() - sent > max_hold ||
-            client.host().frontend().snapshot_seen_at() >= sent)
-          continue;
+        if (!client.is_open() || may_delay_invalidation(world_, client.host(), sent)) continue;
       }
       if (cache.empty()) continue;
       client.report(Check::kPushOrder, is_own_write ? "still caches the key that it has written"
@@ -72,8 +47,6 @@ Task RespWorkloads::read_through_cache(RespClient& client, RespClient& writer) {
 }
 
 Task RespWorkloads::unsubscribe(RespClient& client, RespClient& publisher) {
-  const replica::Options& options = world_.profile.replica;
-  const Duration max_wait = std::min(options.election_wait, options.request_timeout) * 9 / 10;
   for (;;) {
     co_await client.sleep_up_to(std::chrono::milliseconds(1500));
     client.connect(/*any_node=*/true);
@@ -95,9 +68,7 @@ Task RespWorkloads::unsubscribe(RespClient& client, RespClient& publisher) {
     if (!response.reply) continue;
     if (!response.ok())
       client.report(Check::kPushOrder, "UNSUBSCRIBE got " + to_text(*response.reply));
-    if (world_.profile.short_leader_wait[client.host().id()]) continue;
-    if (!has_arrived && now() - sent < max_wait && client.is_open() &&
-        !client.host().frontend().may_have_been_unavailable(sent))
+    if (!has_arrived && client.is_open() && !may_unsubscribe_early(world_, client.host(), sent))
       client.report(Check::kPushOrder, "UNSUBSCRIBE overtook the message " + message);
   }
 }

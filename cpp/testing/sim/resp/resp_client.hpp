@@ -116,6 +116,7 @@ class RespClient {
   [[nodiscard]] Wait sleep_up_to(Duration max) { return sleep(random_duration(random_, max)); }
 
   [[nodiscard]] bool is_open() const { return end_ && !end_->has_ended(); }
+  [[nodiscard]] bool has_unread_output() const { return end_ && !end_->received().empty(); }
   // Returns true if nothing is in transit on the connection, and the node runs with valid data.
   [[nodiscard]] bool is_idle() const;
   // Runs a read on the state of the client's node. Requires: the node is serving.
