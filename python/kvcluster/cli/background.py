@@ -3,7 +3,6 @@
 import fcntl
 import os
 import shutil
-import signal
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import replace
@@ -12,12 +11,13 @@ from typing import Any
 
 from kvcluster.admin.migration.redis_files import NEEDS_PASSWORD
 from kvcluster.admin.safe_path import check_private, private_directory
+from kvcluster.cli.background_process import reserve_port, signals_deferred, start_time, stop
+from kvcluster.cli.background_proxy import BackgroundProxy, ensure_running, read_proxy
 from kvcluster.cli.background_state import (
     STATE_FILE,
     BackgroundNode,
     Settings,
     read_state,
-    start_time,
     write_state,
 )
 from kvcluster.cli.node_connection import NodeConnection
@@ -35,8 +35,6 @@ from kvcluster.text import wording
 
 DEFAULT_DIRECTORY = Path("data/cluster")
 _DEFAULT_SIZE = 3
-_STOP_TIMEOUT_SECONDS = 15.0
-_FIRST_EPHEMERAL_PORT = 32768  # Linux's default.
 
 
 class BackgroundCluster:
@@ -63,6 +61,12 @@ class BackgroundCluster:
         """All nodes except removed members. Empty if the directory has no cluster."""
         return [node for node in read_state(self._path)[0] if not node.was_removed]
 
+    @property
+    def proxy(self) -> BackgroundProxy | None:
+        """The proxy, if it is running. Its `url` is the address for applications."""
+        proxy = read_proxy(self._path)
+        return proxy if proxy.running else None
+
     def up(
         self,
         *,
@@ -74,7 +78,10 @@ class BackgroundCluster:
         primary: int | None = None,
         timeout: float = 20.0,
     ) -> list[int]:
-        """Starts the stopped nodes, waits for a leader, and returns the IDs of the started nodes.
+        """Starts the stopped nodes and the proxy, and returns the IDs of the started nodes.
+
+        It waits for a leader. The follower mode `reject` has no proxy, because the proxy does not
+        look for the leader.
 
         An argument of None keeps the saved value. If a node of a new cluster fails to start, the
         others are stopped too. In an existing cluster they keep running.
@@ -89,7 +96,7 @@ class BackgroundCluster:
             timeout: Seconds to wait for the leader.
 
         Raises:
-            NodeFailed: A port is in use, or a node did not start.
+            NodeFailed: A port is in use, or a node or the proxy did not start.
             Timeout: There is no leader, or it is not `primary`. The nodes keep running.
             ValueError: An argument is invalid or conflicts with the existing cluster.
         """
@@ -109,23 +116,25 @@ class BackgroundCluster:
                     "a running cluster cannot change its settings. Run kvcluster down, then "
                     f"kvcluster up {' '.join(changed)}"
                 )
+            proxy = read_proxy(self._path)
+            check_private(proxy.log)
+            for program in BackgroundNode.PROGRAM, proxy.PROGRAM:
+                find_binary(program)  # Fails before anything is written.
             started = self._start({node.id: node for node in planned}, settings, timeout)
+            if settings.follower_mode != "reject":
+                ensure_running(proxy, read_state(self._path)[0], timeout)
         if primary is not None:
             self.surveyor().transfer(primary, timeout)
         return started
 
     def down(self) -> list[int]:
-        """Stops the running nodes and returns their IDs. Kills those that take over 15 seconds."""
+        """Stops the proxy and the nodes, and returns the nodes' IDs. Each gets 15 seconds."""
         if not self._path.exists():
             return []
         with self._lock():
             running = [node for node in read_state(self._path)[0] if node.running]
-            for number in (signal.SIGTERM, signal.SIGKILL):
-                for node in running:
-                    node.send_signal(number)
-                for _ in poll(_STOP_TIMEOUT_SECONDS):
-                    if all(node.exited for node in running):
-                        break
+            stop([read_proxy(self._path)])  # It needs the nodes to answer the last commands.
+            stop(running)
         return [node.id for node in running]
 
     def status(self, node: BackgroundNode) -> NodeStatus | None:
@@ -173,9 +182,7 @@ class BackgroundCluster:
 
     def status_pages(self) -> list[str]:
         """Returns the URLs of the running nodes' status pages."""
-        logs = [read_log(node.log) for node in self.nodes if node.running]
-        ports = [[e.fields["http"] for e in log if e.name == "listening"][-1:] for log in logs]
-        return [f"http://127.0.0.1:{port}/" for last in ports for port in last if port]
+        return [f"http://127.0.0.1:{node.http_port}/" for node in self.nodes if node.running]
 
     @contextmanager
     def _lock(self) -> Iterator[None]:
@@ -224,16 +231,18 @@ class BackgroundCluster:
         for path in files:
             check_private(path)
         new_files = [path for path in files if not path.exists()]
-        find_binary("kvstore")  # Fails before anything is written.
         started: list[NodeProcess] = []
         with ExitStack() as reservations:
             for node in stopped:
-                nodes[node.id] = replace(node, port=_reserve(node.port, reservations))
+                port = _reserve(node.port, reservations)
+                usual = port + HTTP_PORT_OFFSET
+                http_port = reserve_port(reservations, usual=usual, previous=node.http_port)
+                nodes[node.id] = replace(node, port=port, http_port=http_port)
             try:
                 # With the size and ports saved first, an interrupted start can be repeated.
                 write_state(self.directory, nodes.values(), settings)
                 for node in stopped:
-                    with _signals_deferred():  # `down` finds only the recorded processes.
+                    with signals_deferred():
                         started.append(self._launch(nodes[node.id], nodes, settings))
                 self._wait_for_leader(started, timeout)
             except (NodeFailed, OSError) as error:
@@ -251,7 +260,7 @@ class BackgroundCluster:
         """Starts a node, and records its process in `nodes` and in the state file."""
         spec = plan_node(
             node.id,
-            program=find_binary("kvstore"),
+            program=find_binary(node.PROGRAM),
             directory=self.directory,
             port=node.port,
             peers={peer.id: parse_address(peer.address) for peer in nodes.values() if peer != node},
@@ -260,7 +269,7 @@ class BackgroundCluster:
                 **({"cluster-enabled": True} if settings.cluster_enabled else {}),
                 "priority": settings.priority[node.id - 1],
                 "log-format": "json",
-                "http-port": _http_port(node.port),
+                "http-port": node.http_port,
             },
         )
         with suppress(OSError):  # The node reports a directory that it cannot use.
@@ -301,18 +310,6 @@ class BackgroundCluster:
         return "No node is running"
 
 
-@contextmanager
-def _signals_deferred() -> Iterator[None]:
-    """A node inherits the blocked signals, and receives them once it waits for them."""
-    previous = signal.pthread_sigmask(
-        signal.SIG_BLOCK, (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
-    )
-    try:
-        yield
-    finally:
-        signal.pthread_sigmask(signal.SIG_SETMASK, previous)
-
-
 def _reserve(port: int, reservations: ExitStack) -> int:
     """Keeps other programs from taking a port (0 for any) before its node listens."""
     try:
@@ -324,15 +321,6 @@ def _reserve(port: int, reservations: ExitStack) -> int:
         ) from error
     reservations.callback(reserved.release)
     return reserved.number
-
-
-def _http_port(port: int) -> int:
-    """Returns the usual HTTP port, or 0 (any) if another program has it or may be given it."""
-    if (usual := port + HTTP_PORT_OFFSET) < _FIRST_EPHEMERAL_PORT:
-        with suppress(OSError):
-            ReservedPort(usual).release()
-            return usual
-    return 0
 
 
 def _roll_back(started: Sequence[NodeProcess], new_files: Sequence[Path]) -> str:

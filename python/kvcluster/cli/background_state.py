@@ -1,36 +1,34 @@
 """The state file of `kvcluster up`.
 
-The file may be stale, copied or forged. It therefore holds no paths, and its process IDs count only
-if the kernel confirms that the process is the node in question.
+The file may be stale, copied or forged, so it holds no paths.
 """
 
 import json
-import os
-import signal
 from collections.abc import Iterable
-from contextlib import suppress
 from dataclasses import asdict, dataclass
 from itertools import pairwise
 from pathlib import Path
 
 from kvcluster.admin.safe_path import check_private, private_directory
 from kvcluster.admin.storage import replacing
+from kvcluster.cli.background_process import BackgroundProcess
+from kvcluster.client.directory import HTTP_PORT_OFFSET
 from kvcluster.errors import KvError
 
 STATE_FILE = "cluster.json"
-_SAVED_FIELDS = ("id", "port", "pid", "started")
+_SAVED_FIELDS = ("id", "port", "http_port", "pid", "started")
 _LOG_TAIL_BYTES = 4096
 
 
-@dataclass(frozen=True, slots=True)
-class BackgroundNode:
-    """A node of a background cluster. `started` is the `start_time` of its process."""
+@dataclass(frozen=True)
+class BackgroundNode(BackgroundProcess):
+    """A node of a background cluster. Its HTTP port is 0 until its first start."""
 
+    PROGRAM = "kvstore"
     directory: Path
     id: int
     port: int
-    pid: int = 0
-    started: int = 0
+    http_port: int = 0
 
     @property
     def address(self) -> str:
@@ -45,29 +43,6 @@ class BackgroundNode:
         return self.data_dir.with_suffix(".log")
 
     @property
-    def exited(self) -> bool:
-        """Whether the recorded process is gone, even if its ID has been reused."""
-        return start_time(self.pid) != self.started
-
-    @property
-    def running(self) -> bool:
-        """Whether the recorded process is this user's kvstore, running on this node's files."""
-        process = Path(f"/proc/{self.pid}")
-        try:
-            arguments = os.fsdecode((process / "cmdline").read_bytes()).split("\0")
-            return (
-                not self.exited
-                and process.stat().st_uid == os.geteuid()
-                and (process / "exe").readlink().name.startswith("kvstore")
-                and (
-                    ("--data-dir", str(self.data_dir)) in pairwise(arguments)
-                    or (process / "fd/1").readlink() == self.log  # The directory was renamed.
-                )
-            )
-        except OSError:
-            return False
-
-    @property
     def was_removed(self) -> bool:
         """Whether the node exited because it was removed from the cluster."""
         if self.running or not self.log.is_file():
@@ -77,21 +52,9 @@ class BackgroundNode:
             log.seek(max(0, self.log.stat().st_size - _LOG_TAIL_BYTES))
             return b'"event":"removed"' in log.read()
 
-    def send_signal(self, number: signal.Signals) -> None:
-        with suppress(ProcessLookupError):
-            if self.running:
-                os.kill(self.pid, number)
-
-
-def start_time(pid: int) -> int | None:
-    """Returns the start time of a live process, in clock ticks since boot."""
-    try:
-        stat = Path(f"/proc/{pid}/stat").read_bytes()
-    except OSError:
-        return None
-    # The process name may contain spaces and parentheses.
-    state, *fields = stat.rpartition(b")")[2].split()
-    return None if state == b"Z" else int(fields[18])
+    def _uses_own_files(self) -> bool:
+        has_data_dir = ("--data-dir", str(self.data_dir)) in pairwise(self.arguments())
+        return has_data_dir or super()._uses_own_files()
 
 
 @dataclass(frozen=True, slots=True)
@@ -138,9 +101,11 @@ def read_state(directory: Path) -> tuple[list[BackgroundNode], Settings]:
         directory = private_directory(directory)
         check_private(directory / STATE_FILE)
         state = json.loads((directory / STATE_FILE).read_text())
+        # Version 0.8.0 did not save the HTTP port.
+        saved = ({"http_port": node["port"] + HTTP_PORT_OFFSET} | node for node in state["nodes"])
         nodes = [
             BackgroundNode(directory, **{name: int(node[name]) for name in _SAVED_FIELDS})
-            for node in state["nodes"]
+            for node in saved
         ]
         for expected_id, node in enumerate(nodes, start=1):
             if node.id != expected_id or not 0 < node.port < 65536:

@@ -58,15 +58,16 @@ def up(
         ),
     ] = None,
 ) -> None:
-    """Start a cluster in the background, or restart its stopped nodes.
+    """Start a cluster and its proxy in the background, or restart what has stopped.
 
-    The nodes run until `kvcluster down`. The number of nodes and their ports are set at the first
-    start and cannot be changed by a later `up`. The node settings are saved, and
-    can be changed while the cluster is stopped.
+    They run until `kvcluster down`. The number of nodes and their ports are set at the first start.
+    The node settings are saved, and can be changed while the cluster is stopped. The proxy listens
+    on the first port plus 200 if that is free. `--follower-mode reject` starts no proxy.
     """
     if priority is not None and not re.fullmatch(r"[0-9]+(,[0-9]+)*", priority):
         raise ValueError(f"--priority {priority}: expected a number for each node, such as 3,1,1")
     cluster = BackgroundCluster(directory)
+    old_proxy = cluster.proxy
     started = cluster.up(
         nodes=nodes,
         first_port=port,
@@ -75,7 +76,8 @@ def up(
         priority=[int(number) for number in priority.split(",")] if priority else None,
         primary=primary,
     )
-    if not started:
+    proxy = cluster.proxy
+    if not started and proxy == old_proxy:
         show.line("nothing to start: every node was running")
     if primary is not None:
         show.line(f"node {primary} is the leader")
@@ -84,12 +86,14 @@ def up(
         show.note(f"warning: {NODES_VARIABLE} is set. To use this cluster, add --dir {directory}")
     if pages := cluster.status_pages():
         show.line(f"status pages: {' '.join(pages)}")
-    port = cluster.nodes[0].port
+    port = (proxy or cluster.nodes[0]).port
     show.line(f"try: kvcluster put greeting hello; redis-cli -p {port} get greeting")
+    if proxy:
+        show.line(f"URL for applications: {proxy.url}")
 
 
 def down(directory: Directory = DEFAULT_DIRECTORY) -> None:
-    """Stop the cluster and keep its data."""
+    """Stop the cluster and its proxy, and keep the data."""
     cluster = BackgroundCluster(directory)
     stopped = cluster.down()
     if not cluster.nodes:

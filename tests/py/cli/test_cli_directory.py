@@ -19,7 +19,7 @@ from kvcluster import KvError, LocalCluster
 from kvcluster.admin.safe_path import UnsafePathError, private_directory
 from kvcluster.cli.app import app
 from kvcluster.cli.background import DEFAULT_DIRECTORY, BackgroundCluster
-from kvcluster.cli.background_state import start_time
+from kvcluster.cli.background_process import start_time
 
 # The nodes outlive their Popen objects by design.
 pytestmark = pytest.mark.filterwarnings("ignore:subprocess .* is still running:ResourceWarning")
@@ -140,8 +140,12 @@ def test_renamed_directory_controls_its_nodes_and_copy_does_not(
 ) -> None:
     run(UP)
     shutil.copy(STATE, private_directory(Path("copy"), create=True))
+    shutil.copy(STATE.with_name("proxy.json"), "copy")
     assert BackgroundCluster("copy").down() == []
+    proxy = cluster.proxy
+    assert proxy is not None
     assert BackgroundCluster(DEFAULT_DIRECTORY.rename("renamed")).down() == [1]
+    assert proxy.exited
 
 
 @pytest.mark.parametrize("fields", [{"id": "1/../.."}, {"id": 2}, {"port": 0}, {"started": None}])
@@ -152,7 +156,11 @@ def test_invalid_state_is_rejected(fields: dict[str, object]) -> None:
 
 
 @pytest.mark.parametrize(
-    "name", ["cluster.json", "node-1.log", "node-1", "node-1/LOCK", "node-1/wal/segment"]
+    "name",
+    [
+        *("cluster.json", "node-1.log", "node-1", "node-1/LOCK", "node-1/wal/segment"),
+        *("proxy.json", "proxy.log"),
+    ],
 )
 @pytest.mark.parametrize(
     "plant",

@@ -4,7 +4,7 @@ help_demo() {
   cat <<'HELP'
 usage: ./dev demo [OPTIONS]
 
-Build the server, start three local nodes and demonstrate a failover.
+Build the server and the proxy, start three local nodes and demonstrate a failover.
 
 Options:
   --evidence DIR  Directory for the logs and results (default: evidence/failover-TIME).
@@ -12,7 +12,8 @@ Options:
 HELP
 }
 
-# Builds only kvstore and installs the package in editable mode, without the native module.
+# Builds only what the quick start needs, and installs the package in editable mode, without the
+# native module.
 build_for_demo() {
   lock
   ensure_packages "${build_packages[@]}"
@@ -21,7 +22,7 @@ build_for_demo() {
   local install=(install --no-build-isolation --editable '.[lab]'
     --config-settings wheel.cmake=false)
   [[ -x .venv/bin/kvcluster ]] || SKBUILD_BUILD_DIR="" pip "${install[@]}" 2>/dev/null &
-  compile release build "${build_settings[@]}" kvstore
+  compile release build "${build_settings[@]}" kvstore kv_proxy
   wait
   [[ -x .venv/bin/kvcluster ]] || SKBUILD_BUILD_DIR="" pip "${install[@]}" # Retry, showing errors.
   unlock
