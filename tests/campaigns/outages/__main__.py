@@ -50,9 +50,8 @@ def main(
     """Measure how long each library is out after a fault, and count what goes wrong.
 
     The exit code is 1 if a client of the proxy is out for over 10 s or loses a write, if the
-    failure of one node repeats a write, loses a pop or closes a connection that should have moved,
-    if a restart of the proxy repeats a write or loses a pop, or if a directly connected subscriber
-    exits or is out for over 60 s.
+    failure of one node is more than a pause for it, if a restart of the proxy repeats a write or
+    loses a pop, or if a directly connected subscriber exits or is out for over 60 s.
     """
     folder = output or Path("build", time.strftime("outages-%Y%m%d-%H%M%S"))
     if not (names := [name for name in _TRIALS if re.search(only, name)]):
@@ -61,7 +60,10 @@ def main(
     subscribers = clients.subscribers(everyone)
 
     def chosen(name: str) -> clients.Commands:
-        candidates = subscribers if name.startswith("direct/") else everyone
+        setup = name.partition("/")[0]
+        candidates = {"direct": subscribers, "proxy": {**everyone, **subscribers}}.get(
+            setup, everyone
+        )
         return {each: roles for each, roles in candidates.items() if re.search(client, each)}
 
     if not (names := list(filter(chosen, names))):

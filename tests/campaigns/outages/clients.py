@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import itertools
 import json
+import math
 import os
 import re
 import select
@@ -28,16 +29,12 @@ from tests.harness.processes import Process
 # part of the outage.
 _BACKLOG_MAX = 20
 _BACKLOG_PAUSE_SECONDS = 0.2
-# The errors in docs/reference/proxy.md#commands-in-flight. Some libraries remove the code `ERR`.
-_MOVE_ERROR = re.compile(
-    "the command was not applied|reply to this read was lost|APPLIED|UNCERTAIN"
-)
 _ERROR_PAUSE_SECONDS = 0.2
 _POLL_SECONDS = 0.05
 _RUBY_TIMEOUTS = {"connect_timeout": 2, "tcp_keepalive": 15}
 
 # The commands of each client by role. A writer has `write`, a subscriber has `subscribe`, and a job
-# queue has `write` and `work`.
+# queue has `write` and `work`. With `write` and `subscribe`, a client receives its own messages.
 Commands = Mapping[str, Mapping[str, Sequence[str]]]
 
 
@@ -55,10 +52,18 @@ def install() -> Commands:
         "redis-rb": command_for(PROGRAMS / "redis_rb.rb"),
     }
     commands = {name: {"write": [*argv, "write"]} for name, argv in libraries.items()}
-    for name, source in ("BullMQ", "bullmq.mjs"), ("Celery", "celery_jobs.py"):
-        commands[name] = {
-            role: [*command_for(PROGRAMS / source), role] for role in ("write", "work")
-        }
+    commands["ioredis 6 with reads"] = {
+        "write": [*command_for(PROGRAMS / "ioredis_reads.mjs"), "write"]
+    }
+    commands["rueidis with a cache"] = {"write": command_for(PROGRAMS / "rueidis.go")}
+    celery = command_for(PROGRAMS / "celery_jobs.py")
+    for name, argv, receiver in (
+        ("BullMQ", command_for(PROGRAMS / "bullmq.mjs"), "work"),
+        ("Celery", celery, "work"),
+        ("Celery with results", ["env", "RESULTS=1", *celery], "work"),
+        ("Socket.IO", command_for(PROGRAMS / "socket_io.mjs"), "subscribe"),
+    ):
+        commands[name] = {role: [*argv, role] for role in ("write", receiver)}
     sidekiq = str(Sidekiq.PROGRAM)
     commands["Sidekiq"] = {"write": ["ruby", sidekiq], "work": ["sidekiq", "-r", sidekiq]}
     for name, argv in libraries.items():
@@ -69,7 +74,7 @@ def install() -> Commands:
 def subscribers(commands: Commands) -> Commands:
     """Returns the subscribers, and adds Redisson's, which can only connect to one host."""
     redisson = {"subscribe": command_for(PROGRAMS / "RedissonSubscriber.java")}
-    others = {name: roles for name, roles in commands.items() if "subscribe" in roles}
+    others = {name: roles for name, roles in commands.items() if roles.keys() == {"subscribe"}}
     return others | {"Redisson subscriber": redisson}
 
 
@@ -102,9 +107,22 @@ class History:
         )
         return next(times, None)
 
+    def missed(self, acknowledged: Iterable[int]) -> int:
+        """Counts the messages that have not arrived, although an earlier one has."""
+        first = next(iter(self.done.copy()), math.inf)
+        return sum(number > first and number not in self.done for number in acknowledged)
+
     def longest_pause(self, since: float) -> float:
         times = sorted(done for done in self.done.copy().values() if done >= since)
         return max(later - earlier for earlier, later in itertools.pairwise([since, *times]))
+
+
+@dataclass
+class Publications:
+    """The times at which numbers were sent to the subscribers, and the acknowledged numbers."""
+
+    sent: dict[int, float] = field(default_factory=dict)
+    acknowledged: set[int] = field(default_factory=set)
 
 
 @dataclass
@@ -123,10 +141,7 @@ class Queue:
 
 
 class Client:
-    """A writer, a subscriber, or the producer and worker of a queue. `stack` owns the processes.
-
-    `published` has the times of the messages for a subscriber.
-    """
+    """A writer, a subscriber, or the producer and worker of a queue. `stack` owns the processes."""
 
     def __init__(
         self,
@@ -134,17 +149,19 @@ class Client:
         folder: Path,
         commands: Mapping[str, Sequence[str]],
         env: Mapping[str, str],
-        published: dict[int, float],
+        published: Publications,
     ) -> None:
         folder.mkdir()
         self.folder = folder
-        self.history = History(published if "subscribe" in commands else {})
-        self.acknowledged: set[int] = set()
+        source = Publications() if "write" in commands else published
+        self.history = History(source.sent)
+        self.acknowledged = source.acknowledged
         self.list_key, self.queue_key = (
             f"{folder.name}:{each}".replace(" ", "-") for each in ("list", "queue")
         )
         self.queue = Queue()
-        self.move_errors = 0
+        self.failed_reads = 0
+        self.repeated_messages = 0
         self.processes = {
             role: stack.enter_context(
                 Process(
@@ -159,6 +176,7 @@ class Client:
             for role, argv in commands.items()
         }
         self.is_writer = commands.keys() == {"write"}
+        self.is_subscriber = "subscribe" in commands
         output = folder / (ledger.FILE if "work" in commands else "subscribe.log")
         self._output = None if self.is_writer else stack.enter_context(output.open("a+"))
         self._unfinished_line = ""
@@ -167,6 +185,10 @@ class Client:
     @property
     def has_exited(self) -> bool:
         return any(process.exit_code is not None for process in self.processes.values())
+
+    @property
+    def missed_messages(self) -> int:
+        return self.history.missed(self.acknowledged) if self.is_subscriber else 0
 
     def write(self, pause: float, stop: threading.Event) -> None:
         """Sends one command at a time. Only the library can repeat it."""
@@ -227,6 +249,7 @@ class Client:
         *lines, self._unfinished_line = (self._unfinished_line + self._output.read()).split("\n")
         for line in lines:
             if line.isdecimal():
+                self.repeated_messages += self.is_subscriber and int(line) in self.history.done
                 self.history.done.setdefault(int(line), time.monotonic())
                 self._newest_output = max(self._newest_output, int(line))
             elif line.startswith("error"):
@@ -234,23 +257,23 @@ class Client:
 
     def _record_error(self, text: str) -> None:
         self.history.errors.append(time.monotonic())
-        self.move_errors += bool(_MOVE_ERROR.search(text))
+        self.failed_reads += "failed read" in text
         print(f"{time.monotonic():.2f} {self.folder.name}: {text.strip():.200}")
 
 
-def open_connections(clients: Mapping[str, Client]) -> set[tuple[str, str, str]]:
-    """Returns the client, the role and the addresses of each established TCP connection."""
+def open_connections(clients: Mapping[str, Client]) -> set[tuple[str, str]]:
+    """Returns the client and the addresses of each established TCP connection."""
     owners = {
-        process.pid: (name, role)
+        process.pid: name
         for name, client in clients.items()
-        for role, process in client.processes.items()
+        for process in client.processes.values()
     }
     connections = set()
     for line in run("ss", "--no-header", "-tnp", "state", "established").splitlines():
         for pid in map(int, re.findall(r"pid=(\d+)", line)):
             with suppress(ProcessLookupError):
                 if owner := owners.get(pid) or owners.get(os.getpgid(pid)):
-                    connections.add((*owner, " ".join(line.split()[2:4])))
+                    connections.add((owner, " ".join(line.split()[2:4])))
     return connections
 
 

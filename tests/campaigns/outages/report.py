@@ -72,7 +72,9 @@ def _cell(result: Result) -> str:
         "lost": result.lost,
         "repeated": result.repeated,
         "lost pop" if result.lost_pops == 1 else "lost pops": result.lost_pops,
-        "closed": result.closed + result.worker_closed,
+        "closed": result.closed,
+        "missed": result.missed,
+        "failed read" if result.failed_reads == 1 else "failed reads": result.failed_reads,
     }
     return ", ".join([text, *(f"{count} {what}" for what, count in counts.items() if count)])
 
@@ -93,15 +95,11 @@ def violations(results: Results) -> Iterator[str]:
 
 
 def _is_disturbed(trial: str, client: str, result: Result) -> bool:
-    """Returns whether the fault did more harm than it must. Subscriptions cannot move."""
+    """Returns whether the fault did more harm than it must."""
     if trial == "proxy/stop":  # All connections close, so Celery runs its jobs again.
-        return bool(result.lost_pops or (result.repeated and client != "Celery"))
-    if client.endswith(" subscriber"):
-        return trial == "proxy/restart" and result.errors > 1
-    # Celery's worker subscribes. After a reconnection, it runs its unacknowledged jobs again.
-    if client != "Celery" and (result.repeated or result.worker_closed):
-        return True
-    return bool(result.other_errors or result.lost_pops or result.closed)
+        return bool(result.lost_pops or (result.repeated and not client.startswith("Celery")))
+    harms = result.errors, result.repeated, result.lost_pops, result.closed
+    return any((*harms, result.missed, result.failed_reads))
 
 
 def _is_slow(result: Result) -> bool:

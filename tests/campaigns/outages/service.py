@@ -38,7 +38,6 @@ class Service:
         self._store = store
         self._lock = threading.Lock()
         self._is_ready = dict.fromkeys(store.hosts, True)
-        run("ip", "link", "set", "lo", "up")
         run("ip", "route", "add", self.HOST, "via", store.hosts[1])
         self.select(selected)
         stack.enter_context(in_background(*(partial(self._probe, node) for node in store.hosts)))

@@ -15,6 +15,12 @@ from tests.harness import ROOT
 
 PUBLISHED = ROOT / "docs/results/outages.csv"
 _COUNTS = {"lost": "Lost", "repeated": "Repeated", "lost_pops": "Lost pops"}
+# The tables with other counts. A subscriber only receives, so it loses and repeats no write.
+_OWN_COUNTS = {
+    "With the proxy": _COUNTS
+    | {"closed": "Closed", "errors": "Errors", "missed": "Missed", "failed_reads": "Failed reads"},
+    "Subscribers of one node": {},
+}
 
 # One client in one trial. A count is empty if the run did not record it.
 Row = dict[str, str]
@@ -37,7 +43,9 @@ def rows_of(results: Results, day: date) -> Iterator[Row]:
                 "lost": str(result.lost),
                 "repeated": str(result.repeated),
                 "lost_pops": str(result.lost_pops),
-                "closed": str(result.closed + result.worker_closed),
+                "closed": str(result.closed),
+                "missed": str(result.missed),
+                "failed_reads": str(result.failed_reads),
             }
 
 
@@ -67,8 +75,7 @@ def tables(rows: Sequence[Row]) -> dict[str, str]:
             for trial, fault in trials.items()
             if (clients := [row for row in rows if row["trial"] == trial])
         }
-        # A subscriber only receives, so its trials have no counts.
-        counts = {} if title == "Subscribers of one node" else _COUNTS
+        counts = _OWN_COUNTS.get(title, _COUNTS)
         headings = "Fault", "Recovered", "Seconds", *counts.values()
         body = [
             (fault, *_recovery(clients), *(_total(clients, name) for name in counts))

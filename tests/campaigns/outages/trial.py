@@ -21,12 +21,14 @@ from tests.campaigns.outages import latency, majority, redis_proxy
 from tests.campaigns.outages.clients import (
     Client,
     Commands,
+    Publications,
     environment,
     open_connections,
     read_outputs,
 )
 from tests.campaigns.outages.service import Service
 from tests.harness import HarnessError
+from tests.harness.commands import run
 from tests.harness.jobs import ledger
 from tests.harness.jobs.balancer import Balancer
 from tests.harness.jobs.stores import (
@@ -68,12 +70,12 @@ class Result:
     Attributes:
         seconds: the time until it worked again, or None if it did not. For a restart, this is the
             longest pause.
-        errors: the errors that the application saw. For restarts, this is the maximum of one.
-        other_errors: all errors that are not among those which a move of the proxy may cause.
-        repeated: the numbers that were appended, popped or run more than once.
+        errors: the errors that the application saw, from the first fault on.
+        repeated: the numbers that were appended, popped, run or received more than once.
         lost_pops: the elements that left a queue without reaching the application.
         closed: the connections that were open before a fault, and that either side has closed.
-        worker_closed: the same for a job library's worker, which `closed` does not include.
+        missed: the acknowledged messages that never reached a subscriber.
+        failed_reads: the requests in which a read had an error, or a wrong or stale value.
     """
 
     seconds: float | None
@@ -82,14 +84,14 @@ class Result:
     acknowledged: int = 0
     lost: int = 0
     repeated: int = 0
-    other_errors: int = 0
     lost_pops: int = 0
     closed: int = 0
-    worker_closed: int = 0
+    missed: int = 0
+    failed_reads: int = 0
 
 
-# The seconds and the errors of each client.
-_Outages = dict[str, tuple[float | None, int]]
+# The seconds of each client, as in `Result`.
+_Outages = dict[str, float | None]
 
 
 def _wait(condition: Callable[[], bool], seconds: float) -> None:
@@ -134,14 +136,15 @@ class _Trial:
     def __init__(self, stack: ExitStack, setup: str) -> None:
         self.store = _start_store(stack, setup)
         self.node = wait_for(self.store.healthy_primary, "the store to start")
+        run("ip", "link", "set", "lo", "up")  # For Socket.IO's own client.
         self._hosts = list(self.store.hosts.values())
         self._setup = setup
         self._service: Service | None = None
         self._proxy: Balancer | None = None
         self._clients: dict[str, Client] = {}
-        self._published: dict[int, float] = {}
+        self._published = Publications()
         self._failed_node: int | None = None
-        self._connections: set[tuple[str, str, str]] = set()
+        self._connections: set[tuple[str, str]] = set()
         if setup == "proxy":
             self._proxy, self._hosts = Balancer(stack, self.store), [Balancer.HOST]
             self.node = self._proxy.current_node()
@@ -173,6 +176,7 @@ class _Trial:
                 raise HarnessError("the proxy moved the clients before the fault")
             self._select(self.store.hosts)
             self._connections = open_connections(self._clients)
+            start = time.monotonic()
             if self._setup == "direct":
                 outages = self._lose_majority(fault)
             elif fault == "stop":
@@ -183,30 +187,38 @@ class _Trial:
                 outages = self._fail(fault)
             _run_for(_SETTLE_SECONDS)
             # A client must also survive the return of the node.
-            recovered = [name for name, (seconds, _) in outages.items() if seconds is not None]
+            recovered = [name for name, seconds in outages.items() if seconds is not None]
             for name in self._await_clients(time.monotonic(), recovered):
-                outages[name] = None, outages[name][1]
+                outages[name] = None
             closed = Counter(
-                (name, role == "work")
-                for name, role, _ in self._connections - open_connections(self._clients)
+                name for name, _ in self._connections - open_connections(self._clients)
             )
+        _wait(self._have_all_messages, _SETTLE_SECONDS)
         exited = {name for name, client in self._clients.items() if client.has_exited}
-        tallies = self._drain([name for name, (seconds, _) in outages.items() if seconds is None])
+        tallies = self._drain([name for name, seconds in outages.items() if seconds is None])
         results = {}
         for name, client in self._clients.items():
             tally, remaining = tallies[name], self._read_list(client.queue_key)
             results[name] = Result(
-                *outages[name],
+                outages[name],
+                errors=sum(each >= start for each in client.history.errors),
                 has_exited=name in exited,
                 acknowledged=tally.acknowledged,
                 lost=len(tally.never_ran),
-                repeated=tally.ran_again + client.queue.repeated(remaining),
-                other_errors=len(client.history.errors) - client.move_errors,
+                repeated=(
+                    tally.ran_again + client.queue.repeated(remaining) + client.repeated_messages
+                ),
                 lost_pops=client.queue.lost_pops(remaining, tally.never_ran),
-                closed=closed[name, False],
-                worker_closed=closed[name, True],
+                closed=closed[name],
+                missed=client.missed_messages,
+                failed_reads=client.failed_reads,
             )
         return results
+
+    def _have_all_messages(self) -> bool:
+        for client in self._clients.values():
+            client.read_output()
+        return not any(client.missed_messages for client in self._clients.values())
 
     def _read_list(self, key: str) -> list[int]:
         primary = wait_for(self.store.healthy_primary, "a primary")
@@ -231,8 +243,10 @@ class _Trial:
             if stop.wait(1 / _MESSAGES_PER_SECOND):
                 return
             nodes = [node for node in self.store.hosts if node != self._failed_node] or [self.node]
-            self._published[number] = time.monotonic()
-            self.store.query(nodes[number % len(nodes)], "PUBLISH", "news", str(number))
+            self._published.sent[number] = time.monotonic()
+            reply = self.store.query(nodes[number % len(nodes)], "PUBLISH", "news", str(number))
+            if reply is not None:
+                self._published.acknowledged.add(number)
 
     def _await_clients(self, since: float, names: Iterable[str]) -> list[str]:
         """Returns the clients that have not worked again within the limit."""
@@ -242,9 +256,6 @@ class _Trial:
 
         _wait(lambda: not failed(), since + LIMIT_SECONDS - time.monotonic())
         return failed()
-
-    def _errors(self, name: str, since: float) -> int:
-        return sum(each >= since for each in self._clients[name].history.errors)
 
     def _fail(self, fault: str) -> _Outages:
         if fault in _LASTING_FAULTS:
@@ -265,7 +276,7 @@ class _Trial:
         outages: _Outages = {}
         for name, client in self._clients.items():
             back = client.history.back_at(since)
-            outages[name] = None if back is None else back - clock_start, self._errors(name, start)
+            outages[name] = None if back is None else back - clock_start
         _mark("the fault ends")
         self.store.recover()
         wait_for(self.store.healthy_primary, "the store to recover")
@@ -286,9 +297,9 @@ class _Trial:
                 for name, earlier in longest.items()
                 if (back := self._clients[name].history.back_at(since)) is not None
             }
-        return {name: (longest.get(name), self._errors(name, 0)) for name in self._clients}
+        return {name: longest.get(name) for name in self._clients}
 
-    def _each_node_restart(self) -> Iterator[float]:
+    def _each_node_restart(self) -> Iterator[None]:
         """Restarts each node. The proxy's current node is next, unless it has been restarted."""
         remaining = set(self.store.hosts)
         while remaining:
@@ -298,29 +309,28 @@ class _Trial:
             self._select(self.store.hosts.keys() - {node})
             _run_for(_PRE_STOP_SECONDS)
             self._connections |= open_connections(self._clients)
-            since = _mark(f"restarting node {node}")
+            _mark(f"restarting node {node}")
             _restart(self.store.process(node), f"node {node}")
             wait_for(self.store.healthy_primary, f"node {node} to rejoin")
             self._select(self.store.hosts)
-            yield since
+            yield
 
-    def _each_proxy_restart(self) -> Iterator[float]:
+    def _each_proxy_restart(self) -> Iterator[None]:
         assert self._proxy is not None
         for _ in range(_PROXY_RESTARTS):
-            since = _mark("restarting the proxy")
+            _mark("restarting the proxy")
             _restart(self._proxy.process, "the proxy")
-            yield since
+            yield
 
-    def _measure_restarts(self, restarts: Iterable[float]) -> _Outages:
-        """`restarts` runs each restart in turn, and yields the time at which it began."""
+    def _measure_restarts(self, restarts: Iterable[None]) -> _Outages:
+        """`restarts` runs each restart in turn, and yields after it."""
         start = time.monotonic()
-        errors, failed = dict.fromkeys(self._clients, 0), set[str]()
-        for since in restarts:
+        failed = set[str]()
+        for _ in restarts:
             _run_for(_SETTLE_SECONDS)
             failed.update(self._await_clients(time.monotonic(), self._clients.keys() - failed))
-            errors = {name: max(most, self._errors(name, since)) for name, most in errors.items()}
         return {
-            name: (None if name in failed else client.history.longest_pause(start), errors[name])
+            name: None if name in failed else client.history.longest_pause(start)
             for name, client in self._clients.items()
         }
 
@@ -337,7 +347,8 @@ class _Trial:
 
         def tallies() -> dict[str, ledger.Tally]:
             return {
-                name: ledger.tally(c.folder, c.acknowledged) for name, c in self._clients.items()
+                name: ledger.tally(each.folder, set() if each.is_subscriber else each.acknowledged)
+                for name, each in self._clients.items()
             }
 
         previous = None

@@ -28,18 +28,19 @@ def test_later_error_prolongs_the_outage() -> None:
 @pytest.mark.parametrize(
     ("trial", "result", "fails"),
     [
-        ("proxy/dead-host", Result(10, errors=5), False),
-        ("proxy/dead-host", Result(1, errors=1, other_errors=1), True),
+        ("proxy/dead-host", Result(10), False),
+        ("proxy/dead-host", Result(1, errors=1), True),
         ("proxy/dead-host", Result(1, repeated=1), True),
         ("proxy/dead-host", Result(1, lost_pops=1), True),
         ("proxy/dead-host", Result(1, closed=1), True),
-        ("proxy/dead-host", Result(1, worker_closed=1), True),
-        ("proxy/outage", Result(1, other_errors=1, repeated=1, lost_pops=1, closed=1), False),
+        ("proxy/dead-host", Result(1, missed=1), True),
+        ("proxy/dead-host", Result(1, failed_reads=1), True),
+        ("proxy/outage", Result(1, errors=1, missed=1, repeated=1, lost_pops=1, closed=1), False),
         ("proxy/dead-host", Result(10.1), True),
         ("proxy/dead-host", Result(None), True),
         ("proxy/dead-host", Result(1, lost=1), True),
         ("proxy/restart", Result(1, repeated=1), True),
-        ("proxy/stop", Result(1, errors=2, other_errors=9, closed=1), False),
+        ("proxy/stop", Result(1, errors=2, missed=9, closed=1), False),
         ("proxy/stop", Result(1, repeated=1), True),
         ("proxy/stop", Result(1, lost_pops=1), True),
         ("service/dead-host", Result(None, lost=1), False),
@@ -52,17 +53,14 @@ def test_requirements_depend_on_the_setup(trial: str, result: Result, *, fails: 
     assert any(violations({trial: {"library": result}})) == fails
 
 
-@pytest.mark.parametrize(
-    ("client", "result", "fails"),
-    [
-        ("library subscriber", Result(1, errors=1, other_errors=3, closed=3), False),
-        ("library subscriber", Result(1, errors=2), True),
-        ("Celery", Result(1, repeated=1, worker_closed=4), False),
-        ("Celery", Result(1, closed=1), True),
-    ],
-)
-def test_only_subscribers_may_reconnect(client: str, result: Result, *, fails: bool) -> None:
-    assert any(violations({"proxy/restart": {client: result}})) == fails
+@pytest.mark.parametrize("client", ["library subscriber", "Celery"])
+def test_no_client_may_reconnect_in_a_rolling_restart(client: str) -> None:
+    assert any(violations({"proxy/restart": {client: Result(1, closed=1)}}))
+
+
+def test_message_is_missed_if_it_was_acknowledged_after_the_first_that_arrived() -> None:
+    history = History(done={2: 10, 5: 11})
+    assert history.missed(acknowledged=[1, 2, 3, 5, 6]) == len([3, 6])
 
 
 def test_lost_pop_is_neither_received_nor_left_nor_part_of_lost_writes() -> None:

@@ -33,7 +33,8 @@ Other benchmarks, which the first argument selects:
                    checks them last. Further options are passed to pytest.
     --job-queues   Count the jobs that are lost under faults. Add --help for its options.
     --outages      Measure how long client libraries are out after faults, and count their errors,
-                   repeated writes, lost pops and closed connections. Add --help for its options.
+                   repeated writes, lost pops, closed connections, missed messages and failed
+                   reads. Add --help for its options.
 HELP
 }
 
