@@ -98,7 +98,7 @@ groups:
           summary: Prometheus cannot scrape the proxy {{ $labels.instance }}.
           description: Check that the proxy runs, and that Prometheus can reach its --status port.
       - alert: KvclusterProxyUnprotected
-        # The counter covers short connections. Subscribers never move, so they raise no alert.
+        # The counter covers short connections.
         expr: >-
           sum without (reason) (kvcluster_proxy_open_unprotected_connections{job="kvcluster-proxy",
           reason=~"tls|node"}) > 0

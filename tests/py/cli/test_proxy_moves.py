@@ -10,6 +10,7 @@ from typing import Any
 
 import pytest
 import redis
+from redis.cache import CacheConfig
 
 from kvcluster import LocalCluster
 from tests.harness.processes import in_background
@@ -136,13 +137,38 @@ def test_state_survives(start_cluster: StartCluster, tmp_path: Path) -> None:
         assert {b"user=ada", b"db=3", b"resp=3", b"name=shop"} <= set(info)
 
 
-def test_subscriber_is_closed(cluster: LocalCluster, connect: Connect) -> None:
-    subscriber, other = connect(protocol=2), connect()
-    assert call(subscriber, "SUBSCRIBE news") == [b"subscribe", b"news", 1]
+@pytest.mark.parametrize("protocol", [2, 3])
+def test_subscriber_gets_each_message_once(
+    cluster: LocalCluster, connect: Connect, protocol: int
+) -> None:
+    subscriber, publisher, count = connect(protocol=protocol), connect(), 2000
+    subscriber.send_command("SUBSCRIBE", "news")
+    receive = partial(subscriber.read_response, push_request=True)
+    assert receive() == [b"subscribe", b"news", 1]
+    publisher.send_packed_command(
+        publisher.pack_commands(("PUBLISH", "news", n) for n in range(count))
+    )
+    assert receive() == [b"message", b"news", b"0"]
     cluster.kill(cluster.proxy().node())
-    with pytest.raises(redis.ConnectionError):
-        subscriber.read_response()
-    assert call(other, "PUBLISH news hello") == 0
+    publisher.send_command("PUBLISH", "news", count)
+    assert [int(receive()[2]) for _ in range(count)] == list(range(1, count + 1))
+
+
+def test_cache_keeps_its_connection_and_no_stale_value(cluster: LocalCluster) -> None:
+    options = {"protocol": 3, "cache_config": CacheConfig()}
+    with plain_client(cluster, **options) as reader, plain_client(cluster) as writer:
+        writer.set("price", 1)
+        assert reader.get("price") == b"1"
+        identity = reader.client_id()
+        cluster.kill(cluster.proxy().node())
+        for price in b"2", b"3":  # The move itself empties the cache only once.
+            writer.set("price", price)
+            cluster.wait_for(partial(has_price, reader, price), what="the invalidation")
+        assert reader.client_id() == identity
+
+
+def has_price(client: redis.Redis, price: bytes) -> bool:
+    return client.get("price") == price
 
 
 def test_quit_and_client_kill_are_final(cluster: LocalCluster, connect: Connect) -> None:

@@ -16,11 +16,12 @@ from PIL import Image, ImageSequence
 from bench.readme import with_figures
 from kvcluster.process.ports import ReservedPort
 from tests.harness.commands import capture
-from tests.py.support.docs_sandbox import Sandbox, code_blocks
+from tests.py.support.docs_sandbox import Sandbox, code_blocks, until
 
 # Each block is identified by text that no other block contains.
 DEV, DEMO, PYTHON, SWAP = "./dev demo", "observed:", "from kvcluster", "image:"
 INSTALL, PYTEST, NODES, CLIENTS = "pip install", "kv_sim", "build/kvstore", "build/kv_client"
+KILL = "kvcluster up"
 
 
 @pytest.fixture(scope="module")
@@ -34,9 +35,8 @@ def block(blocks: list[str], mark: str) -> str:
 
 
 def test_every_block_is_tried(blocks: list[str]) -> None:
-    tried = [
-        block(blocks, mark) for mark in (DEV, DEMO, PYTHON, SWAP, INSTALL, PYTEST, NODES, CLIENTS)
-    ]
+    marks = DEV, DEMO, KILL, PYTHON, SWAP, INSTALL, PYTEST, NODES, CLIENTS
+    tried = [block(blocks, mark) for mark in marks]
     assert sorted(tried) == sorted(blocks), "a new block needs a test of its own"
 
 
@@ -61,6 +61,16 @@ def test_the_demo_prints_the_quoted_lines(blocks: list[str], sandbox: Sandbox) -
     remaining = iter(without_numbers(output))
     for line in without_numbers(block(blocks, DEMO)):
         assert line in remaining, output  # Consumes the lines, and so checks their order.
+
+
+def test_both_clients_continue_through_the_kill(blocks: list[str], sandbox: Sandbox) -> None:
+    script = block(blocks, KILL).replace("news &", "news > news &")
+    script = script.replace("visits &", "visits &> counts &")
+    script = script.replace("sleep 2\n", until("[[ -s counts && -s news ]]"))
+    received = until("grep -q still news || ! kill -0 %1")
+    sandbox.run_with_cluster(script.replace("wait $!", f"{received}wait $!"))
+    assert (sandbox.folder / "counts").read_text().split() == [str(n) for n in range(1, 11)]
+    assert (sandbox.folder / "news").read_text().endswith("1\nmessage\nnews\nstill here\n")
 
 
 def test_the_python_program_prints_a_state_hash(blocks: list[str], sandbox: Sandbox) -> None:

@@ -20,6 +20,11 @@ def code_blocks(page: Path) -> list[tuple[str, str]]:
     return [(language, body) for language, body in FENCE.findall(page.read_text())]
 
 
+def until(condition: str) -> str:
+    """Returns a line of bash that waits for the condition."""
+    return f"until {condition}; do sleep 0.05; done\n"
+
+
 class Sandbox:
     """A directory that has the binaries and virtual environment that the README assumes."""
 
@@ -56,12 +61,14 @@ class Sandbox:
         return output
 
     def run_with_cluster(self, script: str) -> str:
-        """Runs a script that starts a cluster on ports 9001 to 9003, then stops the cluster."""
+        """Runs a script that starts a cluster on the default ports, then stops the cluster."""
         # Create the cluster on ephemeral ports first. It reuses them when the script restarts it.
         self._kvcluster("up", "--port", "0")
+        cluster = BackgroundCluster(self.folder / "data" / "cluster")
+        assert cluster.proxy is not None
+        ports = {9201: cluster.proxy.port} | {9000 + node.id: node.port for node in cluster.nodes}
         self._kvcluster("down")
-        for node in BackgroundCluster(self.folder / "data" / "cluster").nodes:
-            script = script.replace(str(9000 + node.id), str(node.port))
+        script = re.sub(r"\b9(?:00[123]|201)\b", lambda port: str(ports[int(port[0])]), script)
         try:
             return self.run(script)
         finally:
