@@ -64,7 +64,7 @@ TEST_F(StreamSubscribers, CursorStaysBehindWhatAClosingConnectionDrops) {
 }
 
 TEST_F(StreamSubscribers, CursorStaysBeforeAnUnconfirmedChange) {
-  Proxied& user = open("HELLO 3; SUBSCRIBE c d");
+  Proxied& user = open("HELLO 3; DEL n; SUBSCRIBE c d");
   holds_requests = true;
   call(user, "INCR n; UNSUBSCRIBE c");
   std::swap(held.at(0), held.at(1));
@@ -100,9 +100,9 @@ TEST_F(StreamSubscribers, ChangeInDoubtTakesEffectBeforeTheNextWrite) {
   lose(user, "SUBSCRIBE c; PUBLISH c 1; UNSUBSCRIBE c; PUBLISH c 2; SUBSCRIBE c; PUBLISH c 3");
   cut(user);
   call("PUBLISH c 4");
-  EXPECT_THAT(resume(user), ::testing::MatchesRegex(
-                                R"(\[subscribe c 1\] . \[message c 1\] \[unsubscribe c 0\] . )"
-                                R"(\[subscribe c 1\] (. )?\[message c 3\] \[message c 4\]( .)?)"));
+  EXPECT_EQ(resume(user),
+            "[subscribe c 1] [message c 1] 1 [unsubscribe c 0] 0 "
+            "[subscribe c 1] [message c 3] [message c 4] 1");
 }
 
 TEST_F(StreamSubscribers, JournalStaysProportionalToTheSubscriptions) {
