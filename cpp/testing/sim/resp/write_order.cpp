@@ -21,7 +21,7 @@ std::size_t element_number(BytesView text) {
   return static_cast<std::size_t>(parse_integer(text.substr(0, text.find(';'))).value());
 }
 
-std::int64_t to_millis(Duration duration) { return duration / std::chrono::milliseconds(1); }
+std::int64_t in_millis(Duration duration) { return duration / std::chrono::milliseconds(1); }
 
 }  // namespace
 
@@ -125,7 +125,7 @@ std::optional<std::string> WriteOrder::why_forbidden(const Write& write) const {
   // "After a long absence, the node drops the write even if it sees no hang-up."
   const Duration absence = absence_at_hang_up(write);
   if (absence > outages.absence_limit() + kOrderTolerance)
-    return fmt::format("its node was away for {} ms", to_millis(absence));
+    return fmt::format("its node was away for {} ms", in_millis(absence));
 
   // "The node does not see the hang-up, and has no long absence."
   if (hang_up_arrived_at == Instant::max()) return std::nullopt;
@@ -160,7 +160,7 @@ std::optional<std::string> WriteOrder::why_forbidden(const Write& write) const {
   const Duration delay = longest_delay(write, delayed_from, write.reached_leader_at);
   if (delay <= min_outage + kOrderTolerance) return std::nullopt;
 
-  return fmt::format("an outage delayed it by {} ms", to_millis(delay));
+  return fmt::format("an outage delayed it by {} ms", in_millis(delay));
 }
 
 void WriteOrder::check_lists(const Host& host) const {
@@ -178,10 +178,10 @@ void WriteOrder::check_lists(const Host& host) const {
           Check::kAbandonedWrites, write.stream->host().id(),
           fmt::format("write {} followed write {}, although {}. It was sent at {} ms, abandoned at "
                       "{} ms and last forwarded at {} ms. The hang-up arrived at {} ms",
-                      number, newest, *reason, to_millis(write.sent_at - kOrigin),
-                      to_millis(*write.abandoned_at - kOrigin),
-                      to_millis(std::max(write.forwarded_at, kOrigin) - kOrigin),
-                      to_millis(write.stream->hang_up_arrived_at() - kOrigin)));
+                      number, newest, *reason, in_millis(write.sent_at - kOrigin),
+                      in_millis(*write.abandoned_at - kOrigin),
+                      in_millis(std::max(write.forwarded_at, kOrigin) - kOrigin),
+                      in_millis(write.stream->hang_up_arrived_at() - kOrigin)));
     }
   }
 }
