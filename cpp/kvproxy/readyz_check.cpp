@@ -96,8 +96,8 @@ void ReadyzCheck::finish(proxy::CheckResult result) {
   result.started_at = started_at_;
   if (result.outcome == proxy::Outcome::kRejected) {
     result.detail = fmt::format(
-        "as in version 0.8.0, and its HTTP port {} does not answer: {}. Upgrade the node, or "
-        "correct --http-port",
+        "it may run version 0.8.0, refuse this host, or be down behind a forwarded port. Its HTTP "
+        "port {} does not answer either: {}",
         http_.port, result.detail);
   }
   handler_(result, std::exchange(last_outcome_, result.outcome) != result.outcome);
