@@ -74,7 +74,7 @@ groups:
           summary: The proxy {{ $labels.instance }} has no ready node.
           description: >-
             Run `kvcluster status`. If the cluster is healthy, read the proxy's log. Check its list
-            of nodes, and that it can reach their client and HTTP ports.
+            of nodes, and that it can reach their client ports.
       - alert: KvclusterProxyMissesNodes
         # The delay outlasts a DNS cache that has the old address of a node.
         expr: >-
@@ -87,8 +87,7 @@ groups:
         annotations:
           summary: The proxy {{ $labels.instance }} has only {{ $value }} of the ready nodes.
           description: >-
-            Read the proxy's log. Check its list of nodes, and that it can reach their client and
-            HTTP ports.
+            Read the proxy's log. Check its list of nodes, and that it can reach their client ports.
       - alert: KvclusterProxyDown
         expr: up{job="kvcluster-proxy"} == 0
         for: 1m
