@@ -33,7 +33,7 @@ start() {
   ports=$scratch/ports-$1.json
   "$bin_dir/kvstore" --port 0 --data-dir "$scratch/node-$1" --log-level error --ports-file "$ports" \
     --election-timeout-ms 3000-6000 --wal-segment-bytes 8388608 --wal-checkpoint-bytes 67108864 \
-    --http-port 0 --peer-secret-file "$scratch/peer-secret" --id "$@" >/dev/null &
+    --peer-secret-file "$scratch/peer-secret" --id "$@" >/dev/null &
   processes="$processes $!"
   deadline=$(($(date +%s) + 120))
   until [ -f "$ports" ]; do
@@ -43,8 +43,7 @@ start() {
     sleep 0.1
   done
   port=$(sed -n 's/.*"port": *\([0-9]*\).*/\1/p' "$ports")
-  "$bin_dir/kv_proxy" --nodes "127.0.0.1:$port" --listen "$proxy_host:$port" \
-    --http-port "$(sed -n 's/.*"http_port": *\([0-9]*\).*/\1/p' "$ports")" 2>/dev/null &
+  "$bin_dir/kv_proxy" --nodes "127.0.0.1:$port" --listen "$proxy_host:$port" 2>/dev/null &
   processes="$processes $!"
   # A joining node does not serve until it has caught up.
   until reply=$(redis-cli -h $proxy_host -p "$port" DBSIZE 2>&1) && [ "$reply" = 0 ]; do

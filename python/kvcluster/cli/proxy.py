@@ -27,7 +27,8 @@ def proxy(
         str | None,
         typer.Option(
             metavar="PORT,...",
-            help="HTTP port of all nodes, or of each node. [default: a node's port plus 100]",
+            help="Only for nodes of version 0.8.0: the HTTP port of all, or of each. "
+            "[default: a node's port plus 100]",
         ),
     ] = None,
     max_connections: Annotated[

@@ -34,20 +34,19 @@ class LocalProxy(ClusterProxy):
         tls_flags: Mapping[str, str],
     ) -> None:
         self._ids = {f"{node.host}:{node.port}": node.id for node in nodes}
-        http_ports = [str(node.flags["http-port"]) for node in nodes]
-        if "0" in http_ports:
-            raise ValueError("the proxy needs fixed HTTP ports: remove the option http-port=0")
         self._port, self._status_port = ReservedPort(), ReservedPort()
         address = ("127.0.0.1", self._port.number)
         super().__init__(address, url_of(address), client_options)
         self._log = log
         flags: dict[str, str | int] = {
             "nodes": ",".join(self._ids),
-            "http-port": ",".join(http_ports),
             "listen": self._port.number,
             "status": self._status_port.number,
             **tls_flags,
         }
+        # The programs of version 0.8.0 need the HTTP ports.
+        if "0" not in (http_ports := [str(node.flags["http-port"]) for node in nodes]):
+            flags["http-port"] = ",".join(http_ports)
         with log.open("ab") as output:
             self._process = subprocess.Popen(
                 [program, *flag_arguments(flags)],

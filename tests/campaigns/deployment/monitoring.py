@@ -97,23 +97,21 @@ def check_dashboard(prometheus: Prometheus) -> None:
     print(f"all {len(queries)} dashboard queries return data", flush=True)
 
 
-def proxy(nodes: list[str], http_ports: list[int], listen: int, status: int) -> Process:
-    options = [f"--nodes={','.join(nodes)}", f"--http-port={','.join(map(str, http_ports))}"]
+def proxy(nodes: list[str], listen: int, status: int) -> Process:
+    options = [f"--nodes={','.join(nodes)}"]
     options += [f"--listen={listen}", f"--status=127.0.0.1:{status}"]
     return Process(*KVCLUSTER, "proxy", *options, group=True)
 
 
-def check_proxy(
-    nodes: list[str], http_ports: list[int], listen: int, status: int, prometheus: Prometheus
-) -> None:
+def check_proxy(nodes: list[str], listen: int, status: int, prometheus: Prometheus) -> None:
     prometheus.expect("no proxy", "ProxyDown")
-    with proxy(nodes[:2], http_ports[:2], listen, status):
+    with proxy(nodes[:2], listen, status):
         prometheus.expect("proxy with an incomplete list", "ProxyMissesNodes")
     with free_port() as closed:
-        with proxy([f"127.0.0.1:{closed}"], [closed], listen, status):
+        with proxy([f"127.0.0.1:{closed}"], listen, status):
             prometheus.expect("proxy with only a dead node", "ProxyHasNoNode")
-        with proxy(nodes, [*http_ports[:2], closed], listen, status):
-            prometheus.expect("proxy that cannot reach an HTTP port", "ProxyMissesNodes")
+        with proxy([*nodes[:2], f"127.0.0.1:{closed}"], listen, status):
+            prometheus.expect("proxy that cannot reach a node", "ProxyMissesNodes")
 
 
 def check_availability(cluster: LocalCluster, prometheus: Prometheus) -> None:
@@ -167,8 +165,8 @@ def run(folder: Path) -> None:
         stack.enter_context(cluster)
         prometheus = stack.enter_context(run_prometheus(folder, targets, status, authority, client))
         nodes = [cluster.address(node) for node in ports]
-        check_proxy(nodes, targets, listen, status, prometheus)
-        stack.enter_context(proxy(nodes, targets, listen, status))
+        check_proxy(nodes, listen, status, prometheus)
+        stack.enter_context(proxy(nodes, listen, status))
         prometheus.expect("new cluster")
         backup = [*KVCLUSTER, "backup", f"{folder}/backups/"]
         backup += [f"--nodes={cluster.address(1)}", f"--cacert={authority.file}"]

@@ -12,8 +12,9 @@ import sys
 import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack, suppress
+from contextlib import ExitStack
 from pathlib import Path
+from queue import Queue
 
 import pytest
 import redis
@@ -78,14 +79,15 @@ def test_silent_node_is_skipped_and_an_abandoned_write_is_dropped(rig: Rig) -> N
     healthy.is_ready = False
     ports = (healthy.port, healthy.http_port), (silent.getsockname()[1], checked.http_port)
     proxy = rig.start(*options_for(*ports))
-    # The proxy's first check takes the only place in the queue, so the kernel ignores the others.
+    checked.answer_in_background(rig.stack.enter_context(silent.accept()[0]))
+    # This takes the only place in the queue, so the kernel ignores the others.
+    rig.stack.enter_context(socket.create_connection(silent.getsockname()))
     proxy.wait_for_line(f"using node 127.0.0.1:{ports[1][0]}")
     with proxy.connect() as impatient:
         impatient.sendall(b"late")
     patient = proxy.connect()
     proxy.wait_for_metric("connections_total", 2)
-    rig.wait_for_checks([healthy], count=4)  # Both clients wait for the silent node.
-    healthy.is_ready = True
+    healthy.is_ready, checked.is_ready = True, False
     assert node_of(patient) == healthy.number
     proxy.wait_for_metric("connections", 1)
     assert healthy.received == b"?"
@@ -116,22 +118,24 @@ def test_file_limit_is_raised_or_reported(rig: Rig, hard_limit: int, connections
     assert proxy.get("/livez")[0] == 200
 
 
-def test_long_outage_allows_a_node_that_cannot_be_checked(rig: Rig) -> None:
-    checked, blocked = rig.nodes[:2]
-    ports = (checked.port, checked.http_port), (blocked.port, rig.reserve_port())
-    proxy = rig.start(*options_for(*ports))
-    assert node_of(proxy.connect()) == checked.number
-    start = time.monotonic()
-    checked.is_ready = False
-    proxy.wait_for_line(f"using node 127.0.0.1:{blocked.port}")
-    assert time.monotonic() - start > 5  # A busy machine may have delayed the last check.
-    assert node_of(proxy.connect()) == blocked.number
+def test_old_node_is_checked_by_http_until_it_is_upgraded(rig: Rig) -> None:
+    old, new = rig.nodes[:2]
+    old.is_old = True
+    proxy = rig.start_on(old)
+    client = proxy.connect()
+    rig.wait_for_checks([new])
+    assert (node_of(client), proxy.metric("usable_nodes")) == (old.number, 3)
+    old.is_ready = False
+    proxy.wait_for_line(rf"instead of 127.0.0.1:{old.port}, .*not ready \(no leader\)")
+    old.stop_http()
+    old.is_old, old.is_ready = False, True
+    proxy.wait_for_metric("usable_nodes", 3)
 
 
 def test_wrong_client_port_is_reported(rig: Rig) -> None:
     good, wrong = rig.nodes[0], rig.reserve_port()
     proxy = rig.start(*options_for((good.port, good.http_port), (wrong, rig.nodes[1].http_port)))
-    proxy.wait_for_line(f"the client port 127.0.0.1:{wrong} does not answer, but the HTTP")
+    proxy.wait_for_line(f"the client port 127.0.0.1:{wrong} does not answer")
     proxy.wait_for_line(f"node 127.0.0.1:{wrong} is not usable: .*Connection refused")
     assert node_of(proxy.connect()) == good.number
     assert proxy.metric("usable_nodes") == 1
@@ -158,17 +162,15 @@ def test_log_has_the_reason_as_text_and_no_connections(rig: Rig) -> None:
 
 def connect_both_ends(rig: Rig) -> tuple[Proxy, socket.socket, socket.socket]:
     """Returns a proxy, a client, and the node's end of that client's connection."""
-    server = rig.stack.enter_context(socket.create_server(("127.0.0.1", 0)))
-    proxy = rig.start(*options_for((server.getsockname()[1], rig.nodes[0].http_port)))
+    fake = rig.nodes[0]
+    fake.clients = Queue()
+    proxy = rig.start(*options_for((fake.port, fake.http_port)))
     client = proxy.connect()
     client.sendall(b"?")
-    server.settimeout(HANG_SECONDS)
-    while True:  # The checks of the client port send nothing.
-        node = rig.stack.enter_context(server.accept()[0])
-        node.settimeout(HANG_SECONDS)
-        with suppress(ConnectionError):
-            if node.recv(1):
-                return proxy, client, node
+    node = rig.stack.enter_context(fake.clients.get(timeout=HANG_SECONDS))
+    node.settimeout(HANG_SECONDS)
+    assert node.recv(1) == b"?"
+    return proxy, client, node
 
 
 def fill(sender: socket.socket) -> bytes:
@@ -236,7 +238,7 @@ def test_proxy_follows_a_name_and_outlasts_its_absence(rig: Rig) -> None:
     client = proxy.connect()
 
     hosts.write_text("")
-    rig.wait_for_checks([old], count=10)
+    rig.wait_for_checks([old], count=25)  # The proxy looks the name up every two seconds.
     assert (node_of(client), node_of(proxy.connect())) == (0, 0)
     hosts.write_text("127.0.0.2 kv1\n")
     wait_until(lambda: node_of(proxy.connect()) == new.number, "the new address", interval=0.2)
@@ -260,14 +262,13 @@ def test_ipv6_listener_and_nodes_from_the_environment(rig: Rig) -> None:
     nodes = f"--nodes=[::ffff:127.0.0.1]:{node.port}", f"--http-port={node.http_port}"
     assert node_of(rig.start(*nodes, host="[::1]").connect("::1")) == node.number
     result = run("env", "KVCLUSTER_NODES=[::1]:9001, ::1", find_binary("kv_proxy"))
-    assert "two nodes have the same HTTP address" in result.stderr
+    assert "two nodes have the same address" in result.stderr
 
 
 def test_tls_passes_through_to_a_real_cluster(rig: Rig, start_cluster: StartCluster) -> None:
-    http = {node: rig.reserve_port() for node in (1, 2, 3)}
-    options = {node: {"http-port": port} for node, port in http.items()}
-    cluster = start_cluster(tls=True, node_options=options)
-    proxy = rig.start(*options_for(*((cluster.port(node), http[node]) for node in http)))
+    cluster = start_cluster(tls=True)
+    proxy = rig.start(*rig.options_without_http(*map(cluster.port, cluster.ids)))
+    proxy.wait_for_metric("usable_nodes", 3)
     authority = str(cluster.authority.file)
     with redis.Redis("127.0.0.1", proxy.port, ssl=True, ssl_ca_certs=authority) as client:
         wait_until(lambda: client.set("k", "v"), "a write", retry_on=redis.RedisError)
@@ -281,12 +282,13 @@ def test_tls_passes_through_to_a_real_cluster(rig: Rig, start_cluster: StartClus
 
 
 @pytest.mark.parametrize("stop", [signal.SIGTERM, signal.SIGINT])
-def test_command_warns_of_a_missing_http_port_and_handles_signals(rig: Rig, stop: int) -> None:
-    options = options_for((rig.nodes[0].port, rig.reserve_port()))
+def test_command_serves_an_old_node_without_http_and_handles_signals(rig: Rig, stop: int) -> None:
+    rig.nodes[0].is_old = True
+    options = rig.options_without_http(rig.nodes[0].port)
     proxy = rig.start(*options, command=COMMAND)
     client = proxy.connect()
     assert node_of(client) == 0
-    assert "warning: the HTTP port 127.0.0.1:" in proxy.log()
+    assert "not usable: it rejects probes (it may run version 0.8.0" in proxy.log()
 
     second = run(find_binary("kv_proxy"), f"--listen={proxy.port}", *options)
     assert second.returncode == 1
@@ -311,11 +313,11 @@ def test_proxy_fails_without_its_address(rig: Rig) -> None:
     ("options", "error"),
     [
         ((), "the nodes are missing"),
-        (("--nodes=127.0.0.1,127.0.0.1",), "same HTTP address"),
+        (("--nodes=127.0.0.1:1,127.0.0.1:2", "--http-port=3"), "same HTTP address"),
         (("--nodes=127.0.0.1,127.0.0.2", "--http-port=1,2,3"), "one for each of the 2 nodes"),
         (("--nodes=127.0.0.1,127.0.0.1", "--http-port=1,2"), "two nodes have the same address"),
         (("--nodes=127.0.0.1", "--status=/run/status"), "invalid host"),
-        (("--nodes=127.0.0.1:65500",), "invalid HTTP ports 65600"),
+        (("--nodes=127.0.0.1", "--http-port=65600"), "invalid HTTP ports 65600"),
         (("--nodes=127.0.0.1:0",), "invalid address"),
         (("--nodes=127.0.0.010",), "invalid host"),
         (("--nodes=redis://:secret@localhost",), "instead of a URL"),

@@ -34,10 +34,8 @@ def rig(tmp_path: Path) -> Iterator[Rig]:
 
 
 def start_node_and_proxy(start_cluster: StartCluster, rig: Rig) -> tuple[LocalCluster, Proxy]:
-    http_port = rig.reserve_port()
-    options = {"http-port": http_port, "memory-bytes": 8 << 30}
-    cluster = start_cluster(nodes=1, options=options)
-    return cluster, rig.start(*options_for((cluster.port(1), http_port)))
+    cluster = start_cluster(nodes=1, options={"memory-bytes": 8 << 30})
+    return cluster, rig.start(*rig.options_without_http(cluster.port(1)))
 
 
 @pytest.mark.parametrize("cause", ["signal", "password"])

@@ -26,12 +26,12 @@ def start_proxy(machine: Machine, node: str) -> None:
     machine.await_log("using node")
 
 
-@pytest.mark.parametrize("http_port", ["6479", "6480"], ids=["stream", "passed through"])
+@pytest.mark.parametrize("level", ["6", "5"], ids=["stream", "passed through"])
 @pytest.mark.parametrize(
     "options", ["--bind 127.0.0.1 --protected-mode no", "--protected-mode yes"]
 )
-def test_remote_client_needs_a_password(machine: Machine, options: str, http_port: str) -> None:
-    machine.start(options, KVSTORE_HTTP_PORT=http_port)
+def test_remote_client_needs_a_password(machine: Machine, options: str, level: str) -> None:
+    machine.start(options, KVSTORE_NEWEST_FEATURE_LEVEL=level)
     start_proxy(machine, "127.0.0.1:6379")
 
     def remote_replies() -> set[str]:
@@ -49,9 +49,9 @@ def test_remote_client_needs_a_password(machine: Machine, options: str, http_por
 
 def test_remote_node_needs_the_peer_secret(machine: Machine) -> None:
     kvstore = str(find_binary("kvstore"))
-    machine.spawn([kvstore, "--id=1", "--port=9001", "--data-dir=one"])
+    machine.spawn([kvstore, "--id=1", "--port=9001", "--data-dir=one", "--newest-feature-level=5"])
     machine.await_reply("-p 9001 set k v", "OK")
-    start_proxy(machine, "127.0.0.1:9001")  # Without an HTTP port, it passes connections through.
+    start_proxy(machine, "127.0.0.1:9001")  # At that level, it passes connections through.
     machine.spawn([kvstore, "--id=2", "--port=9002", "--data-dir=two", f"--join={REMOTE}:7000"])
     machine.await_log("this cluster requires peer authentication")
 

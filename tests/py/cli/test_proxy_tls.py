@@ -40,23 +40,23 @@ class Site:
         self.foreign = Authority(rig.directory / "foreign")
         self.certificate = self.authority.issue("proxy")
         self.mutual: Flags = {"tls-ca-file": str(self.authority.file)}
-        self._ports: list[tuple[int, int]] = []
+        self._ports: list[int] = []
 
     def start_nodes(self, *flags: Flags) -> LocalCluster:
         """Starts one node for each argument."""
         common = node_flags(self.authority.issue("node"))
-        http = {node: self.rig.reserve_port() for node in range(1, len(flags) + 1)}
-        options = {node: {"http-port": http[node], **common, **flags[node - 1]} for node in http}
+        options = {node: {**common, **own} for node, own in enumerate(flags, 1)}
         cluster = PatientCluster(len(flags), faults=False, node_options=options)
         cluster.client_options |= self.authority.client_options(self.authority.issue("admin"))
         cluster.client_options["ssl_check_hostname"] = False
         self.rig.stack.enter_context(cluster)
-        self._ports = [(cluster.port(node), http[node]) for node in http]
+        self._ports = [cluster.port(node) for node in options]
         return cluster
 
     def start_proxy(self, *options: str, command: Sequence[str | Path] = ()) -> Proxy:
         files = proxy_flags(self.certificate, self.authority.file)
-        proxy = self.rig.start(*options_for(*self._ports), *files, *options, command=command)
+        nodes = self.rig.options_without_http(*self._ports)
+        proxy = self.rig.start(*nodes, *files, *options, command=command)
         proxy.wait_for_metric("usable_nodes", len(self._ports))
         return proxy
 
@@ -67,7 +67,7 @@ class Site:
 
     def node_of(self, proxy: Proxy) -> int:
         used = int(proxy.wait_for_line(r"using node 127.0.0.1:(\d+)")[1])
-        return [port for port, _ in self._ports].index(used) + 1
+        return self._ports.index(used) + 1
 
     def connect(self, proxy: Proxy, certificate: Certificate | None = None) -> ssl.SSLSocket:
         """Returns a connection that has been served."""
@@ -172,6 +172,7 @@ def test_proxy_admits_the_same_clients_as_the_node(
 
 
 def test_plaintext_stays_plaintext(site: Site) -> None:
+    """The node answers the probes on a plaintext link, but refuses its channels."""
     site.start_nodes({})
     client = site.start_proxy().connect()
     client.sendall(b"PING\r\n")

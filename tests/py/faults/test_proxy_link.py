@@ -12,7 +12,7 @@ from tests.harness.resp import Connection
 from tests.py.support.clusters import StartCluster
 from tests.py.support.lossy_proxy import lossy_proxy
 from tests.py.support.outages import ENDLESS, call_after_return, serve_without
-from tests.py.support.proxy_rig import Rig, options_for
+from tests.py.support.proxy_rig import Rig
 
 pytestmark = pytest.mark.usefixtures("data_in_memory")
 
@@ -29,12 +29,9 @@ def rig(tmp_path: Path) -> Iterator[Rig]:
 
 
 @pytest.mark.parametrize("lost", ["request", "reply"])
-def test_link_that_stays_silent_after_a_fault_is_replaced(
-    start_cluster: StartCluster, rig: Rig, lost: str
-) -> None:
-    """The silence stands for TCP's backoff after packet loss, and the pause fails the checks."""
-    http_port = rig.reserve_port()
-    cluster = start_cluster(nodes=1, options={"http-port": http_port})
+def test_silent_link_is_replaced(start_cluster: StartCluster, rig: Rig, lost: str) -> None:
+    """The silence stands for TCP's backoff after packet loss, or a firewall that forgets a flow."""
+    cluster = start_cluster(nodes=1)
     path = rig.stack.enter_context(lossy_proxy(("127.0.0.1", cluster.port(1))))
     is_silent, has_test_ended = threading.Event(), threading.Event()
     rig.stack.callback(has_test_ended.set)
@@ -46,31 +43,39 @@ def test_link_that_stays_silent_after_a_fault_is_replaced(
         is_silent.set()
         has_test_ended.wait()
 
-    proxy = rig.start(*options_for((path.server_address[1], http_port)))
+    proxy = rig.start(*rig.options_without_http(path.server_address[1]))
     with Connection(proxy.port) as busy, Connection(proxy.port) as idle:
         assert busy.call(["SET", "n", "1"]) == idle.call(["CLIENT", "SETNAME", "kept"]) == b"OK"
         path.faults.append((b"INCR", fall_silent))
         busy.send([["INCR", "n"]])
         cluster.wait_for(is_silent.is_set, what="the request")
-        cluster.pause(1)
-        proxy.wait_for_line("is not usable: .*timed out")
-        cluster.resume(1)
         assert busy.receive() == 2
         assert idle.pipeline([["CLIENT", "GETNAME"], ["GET", "n"]]) == [b"kept", b"2"]
+
+
+def test_full_node_answers_probes(start_cluster: StartCluster, rig: Rig) -> None:
+    cluster = start_cluster(nodes=1)
+    with Connection(cluster.port(1)) as direct:
+        assert direct.call(["CONFIG", "SET", "maxclients", "1"]) == b"OK"
+        proxy = rig.start(*rig.options_without_http(cluster.port(1)))
+        proxy.wait_for_metric("usable_nodes", 1)
+        client = proxy.connect()
+        client.sendall(b"PING\r\n")
+        assert client.recv(100) == b"-ERR max number of clients reached\r\n"
 
 
 def test_large_write_is_dropped_only_if_its_client_hung_up(
     start_cluster: StartCluster, rig: Rig
 ) -> None:
     """The hang-up waits in the proxy behind the part of the write that exceeds the window."""
-    http_port, node = rig.reserve_port(), 2
+    node = 2
     cluster = start_cluster(
         election_timeout_ms=(40_000, 50_000),  # Every absence counts as a short one.
         options=ENDLESS,
-        node_options={1: {"primary": True}, node: {"http-port": http_port}},
+        node_options={1: {"primary": True}},
     )
     cluster.wait_for_convergence()
-    proxy = rig.start(*options_for((cluster.port(node), http_port)))
+    proxy = rig.start(*rig.options_without_http(cluster.port(node)))
     with Connection(proxy.port) as patient:
         with Connection(proxy.port) as impatient:
             assert [each.call(["INCR", "n"]) for each in (patient, impatient)] == [1, 2]

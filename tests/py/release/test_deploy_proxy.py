@@ -31,9 +31,9 @@ def proxy_metrics() -> Iterator[set[str]]:
             return set(METRIC.findall(response.read().decode()))
         return set()
 
-    with free_port() as node, free_port() as http, free_port() as listen, free_port() as status:
+    with free_port() as node, free_port() as listen, free_port() as status:
         url = f"http://127.0.0.1:{status}/metrics"
-        flags = f"--http-port={http}", f"--listen={listen}", f"--status={status}"
+        flags = f"--listen={listen}", f"--status={status}"
         # The unit also passes the nodes in the environment.
         with Process(find_binary("kv_proxy"), *flags, env={"KVCLUSTER_NODES": f"127.0.0.1:{node}"}):
             wait_until(scrape, what="the proxy's metrics")
@@ -68,8 +68,8 @@ def test_unit_does_not_retry_invalid_options() -> None:
 
 
 def test_unit_retries_an_address_that_it_cannot_bind() -> None:
-    with free_port() as node, free_port() as http, socket.create_server(("127.0.0.1", 0)) as taken:
-        flags = [f"--nodes=127.0.0.1:{node}", f"--http-port={http}"]
+    with free_port() as node, socket.create_server(("127.0.0.1", 0)) as taken:
+        flags = [f"--nodes=127.0.0.1:{node}"]
         flags += [f"--listen={taken.getsockname()[1]}"]
         proxy = subprocess.run([find_binary("kv_proxy"), *flags], capture_output=True)
     assert proxy.returncode != 0

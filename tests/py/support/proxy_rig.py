@@ -17,8 +17,8 @@ from tests.py.support.fake_nodes import FakeNode
 from tests.py.support.processes import HANG_SECONDS
 from tests.py.support.user_namespaces import require_user_namespaces
 
-# The proxy checks four times a second, and leaves a node after a second.
-ENOUGH_CHECKS = 8
+# The proxy probes eleven times a second, and leaves a node that is not ready after a second.
+ENOUGH_CHECKS = 16
 
 
 @dataclass(frozen=True)
@@ -75,6 +75,10 @@ class Rig:
         self.stack.callback(port.release)
         return port.number
 
+    def options_without_http(self, *ports: int) -> tuple[str, str]:
+        """Describes local nodes whose HTTP ports the proxy cannot reach."""
+        return options_for(*((port, self.reserve_port()) for port in ports))
+
     def start(
         self, *options: str, command: Sequence[str | Path] = (), host: str = "127.0.0.1"
     ) -> Proxy:
@@ -121,7 +125,7 @@ class Rig:
 
 
 def options_for(*ports: tuple[int, int]) -> tuple[str, str]:
-    """Describes local nodes by their client port and their HTTP port."""
+    """Describes local nodes by their client port, and the HTTP port that only old nodes need."""
     return (
         "--nodes=" + ",".join(f"127.0.0.1:{port}" for port, _ in ports),
         "--http-port=" + ",".join(str(http_port) for _, http_port in ports),

@@ -51,6 +51,6 @@ def test_proxy_ends_with_the_cluster_and_leaves_its_log(tmp_path: Path) -> None:
         cluster.proxy()
 
 
-def test_proxy_needs_fixed_http_ports(start_cluster: StartCluster) -> None:
-    with pytest.raises(ValueError, match="remove the option http-port=0"):
-        start_cluster(nodes=1, options={"http-port": 0}).proxy()
+def test_proxy_needs_no_fixed_http_ports(start_cluster: StartCluster) -> None:
+    with start_cluster(nodes=1, options={"http-port": 0}).proxy().client() as client:
+        assert client.incr("n") == 1
