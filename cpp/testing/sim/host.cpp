@@ -213,6 +213,7 @@ node::Options Host::profile_options() const {
                  .inline_bytes = profile.inline_bytes};
   options.watch_buffer_bytes = profile.watch_buffer_bytes;
   options.saved_reply_bytes = profile.saved_reply_bytes;
+  options.old_version_bytes = profile.old_version_bytes;
   options.event_classes = profile.event_classes;
   return options;
 }

@@ -182,6 +182,7 @@ void randomize_proxy(Random random, Profile& profile) {
   if (random.chance(1, 5)) profile.saved_reply_bytes = 1300;  // about two replies
   if (random.chance(1, 8)) profile.proxy_held_bytes = 400;
   profile.proxy_link_fault_permille = pick<std::uint32_t>(random, {0, 5, 20});
+  if (random.chance(1, 4)) profile.old_version_bytes = pick<std::size_t>(random, {0, 4000});
 }
 
 void randomize_initial_state(Random random, Profile& profile) {

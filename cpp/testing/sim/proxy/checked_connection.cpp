@@ -90,8 +90,8 @@ bool CheckedConnection::may_fail(const Words& command, const Response& response)
   // A pop that found nothing has no saved reply.
   if (text.contains("a later command of this connection was applied") && command[0] == "BLPOP")
     return true;
-  // The typed workload swaps databases, which discards the old versions.
-  if (text.contains("the reply to this read was lost")) return world_.profile.typed_percent > 0;
+  if (text.contains("the reply to this read was lost"))
+    return world_.profile.old_version_bytes < Profile().old_version_bytes;
   // The proxy passes the errors of an outage on if it has no other node.
   return (frontend::is_retryable(text) || response.is_error("UNCERTAIN")) &&
          service_.steady_at() < now() - ServiceRecord::kInterval;
