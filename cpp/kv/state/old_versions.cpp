@@ -65,7 +65,8 @@ void OldVersions::add(Space space, BytesView key, std::optional<BytesView> value
   const std::size_t begin = chunk.versions.size();
   chunk.versions.resize_and_overwrite(begin + size, [&](char* data, std::size_t /*capacity*/) {
     std::memcpy(data + begin, &header, sizeof(header));
-    std::ranges::copy(stored, std::ranges::copy(key, data + begin + sizeof(header)).out);
+    key.copy(data + begin + sizeof(header), key.size());
+    stored.copy(data + begin + size - stored.size(), stored.size());
     return begin + size;
   });
   chunk.last = current_;
