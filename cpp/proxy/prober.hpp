@@ -70,6 +70,7 @@ class Prober {
     std::shared_ptr<ProbedLink> spare;
     Instant used_at{};
     Instant dial_at{};
+    bool has_answered = false;  // in its last result
   };
 
   [[nodiscard]] std::shared_ptr<ProbedLink> dial(const Route& route, Instant now);

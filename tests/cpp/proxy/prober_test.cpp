@@ -144,11 +144,13 @@ TEST_F(ProberTest, PauseOfTheProxyIsNoSilence) {
 
 TEST_F(ProberTest, LostLinkIsDialedAgainAtOnce) {
   links[0]->on_closed(Outcome::kRejected, "closed", now);
-  EXPECT_EQ(last.outcome, Outcome::kPassed);
   ASSERT_EQ(links.size(), 2);
-  links[1]->on_closed(Outcome::kRefused, "refused", now);
+  reject(*links[1]);
+  EXPECT_EQ(last.outcome, Outcome::kPassed);
+  ASSERT_EQ(links.size(), 3);
+  links[2]->on_closed(Outcome::kRefused, "refused", now);
   EXPECT_EQ(last.outcome, Outcome::kRefused);
-  EXPECT_EQ(links.size(), 2);
+  EXPECT_EQ(links.size(), 3);
 }
 
 TEST_F(ProberTest, SilenceOfATlsLinkCountsOnlyWhileItHasClients) {
@@ -165,6 +167,7 @@ TEST_F(ProberTest, SilenceOfATlsLinkCountsOnlyWhileItHasClients) {
 TEST_F(ProberTest, OldNodeGetsLinksWithoutProbesUntilItIsUpgraded) {
   links[0]->on_closed(Outcome::kRejected, "closed", now);
   reject(*links[1]);
+  reject(*links[2]);
   ASSERT_TRUE(prober.rejects_probes(0));
   const std::shared_ptr<ProbedLink> unprobed = prober.link_for({0}, 1, now);
   EXPECT_EQ(unprobed->take_batch(), "");
