@@ -56,12 +56,25 @@ std::vector<kv::Reply> build_invalidations(const Tracking& tracking,
 void send_invalidation(const PushBatch& batch, TrackedKeys& tracked, kv::Reply keys) {
   const std::int64_t target_id = tracked.tracking.redirect;
   if (target_id == 0) return append_tracking_push("invalidate", keys, batch.out);
-  const ClientState* const receiver = batch.registry.find(target_id).value_or(nullptr);
-  tracked.redirect_broken = receiver == nullptr || receiver->is_closing();
-  if (!tracked.redirect_broken) return batch.watches.redirect(receiver->id, std::move(keys));
-  // A stream that has left a stopping node invalidates all keys when it resumes.
-  const bool is_moving = batch.client.stream.moves_listeners && is_stopping(batch.view.phase());
-  if (batch.client.version == wire::RespVersion::kResp3 && !is_moving)
+  ClientState* const receiver = batch.registry.find(target_id).value_or(nullptr);
+  const bool moves_with_target =
+      tracked.tracking.redirect_stream && batch.client.stream.moves_listeners;
+  if (receiver != nullptr && !receiver->is_closing()) {
+    // The previous node may have failed before it could tell the target's proxy.
+    if (moves_with_target && receiver->stream.redirectors == StreamTraits::Redirectors::kNone)
+      receiver->stream.redirectors = StreamTraits::Redirectors::kOfSameProxy;
+    tracked.redirect_broken = false;
+    return batch.watches.redirect(receiver->id, std::move(keys));
+  }
+  // Unless this node has seen the target end, it may still be moving.
+  if (moves_with_target && !tracked.redirect_broken &&
+      (receiver == nullptr || is_outage(*receiver->close_reason()) ||
+       receiver->close_reason() == CloseReason::kNotResumed)) {
+    tracked.invalidate_all = true;
+    return;
+  }
+  tracked.redirect_broken = true;
+  if (batch.client.version == wire::RespVersion::kResp3)
     append_tracking_push("tracking-redir-broken", kv::Reply::integer(target_id), batch.out);
 }
 

@@ -128,13 +128,17 @@ void StateRecorder::update_listening() {
 
 void StateRecorder::update_header() {
   check_login();
-  capture_surroundings();
   wire::StreamPlace& place = header_.place;
-  for (; !unanswered_.empty() && unanswered_.front().next_reply <= context_.queue.first_unsent();
-       unanswered_.pop_front()) {
-    if (is_state_outdated_ && unanswered_.size() == 1) capture_state();
-    answer(unanswered_.front());
-  }
+  const auto answer_sent_commands = [this] {
+    for (; !unanswered_.empty() && unanswered_.front().next_reply <= context_.queue.first_unsent();
+         unanswered_.pop_front()) {
+      if (is_state_outdated_ && unanswered_.size() == 1) capture_state();
+      answer(unanswered_.front());
+    }
+  };
+  answer_sent_commands();
+  capture_surroundings();  // a busy stream is between commands only now
+  answer_sent_commands();
   if (unanswered_.empty()) place.ends_at_move = is_tied_;
   if (may_listen_) update_listening();
   if (!is_blocked()) return;

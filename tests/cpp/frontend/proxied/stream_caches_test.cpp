@@ -48,10 +48,26 @@ TEST_F(StreamCaches, RedirectContinuesWhicheverStreamResumesFirst) {
     move(is_target_first ? target : source);
     attach(is_target_first ? source : target);
     EXPECT_EQ(settle(target), "[message __redis__:invalidate nil]");
+    call("DEL other");  // The source has kept an invalidation for a target that was still moving.
+    EXPECT_EQ(replies(target), is_target_first ? "" : "[message __redis__:invalidate nil]");
     EXPECT_EQ(call(source, "CLIENT GETREDIR; GET k; DEL k"), id + " nil 0");
     call("SET k v; DEL k");
     EXPECT_EQ(replies(target), "[message __redis__:invalidate [k]]");
   }
+}
+
+TEST_F(StreamCaches, RedirectBreaksWhenItsTargetEndsAndNotWhileItMoves) {
+  Proxied& target = open("HELLO 3");
+  const std::string id = call(target, "CLIENT ID");
+  Proxied& source = open("HELLO 3; CLIENT TRACKING ON BCAST REDIRECT " + id);
+  replies(target);
+  call(target, "QUIT");
+  call("SET k v");
+  EXPECT_EQ(replies(source), "[tracking-redir-broken " + id + "]");
+
+  move(source);  // Its new stream cannot know whether the target will follow.
+  call("SET k v");
+  EXPECT_EQ(replies(source), "");
 }
 
 TEST_F(StreamCaches, RedirectToAnotherProxyOrFromADirectClientCannotMove) {
