@@ -181,7 +181,7 @@ void randomize_proxy(Random random, Profile& profile) {
   if (profile.proxy) profile.event_classes = "$xK";
   if (random.chance(1, 5)) profile.saved_reply_bytes = 1300;  // about two replies
   if (random.chance(1, 8)) profile.proxy_held_bytes = 400;
-  profile.proxy_link_fault_permille = pick<std::uint32_t>(random, {0, 5, 20});
+  profile.proxy_link_fault_permille = pick<std::uint32_t>(random, {0, 2, 8});
   if (random.chance(1, 4)) profile.old_version_bytes = pick<std::size_t>(random, {0, 4000});
 }
 

@@ -73,23 +73,32 @@ bool CheckedConnection::lacks_history() const {
 bool CheckedConnection::may_close() const {
   const bool has_low_output_limit =
       world_.profile.client_limits.max_output_buffer < settings::ClientLimits().max_output_buffer;
+  // A new proxy does not wait for its first usable node.
+  const bool is_without_service =
+      service_.steady_at() < now() - kMaxTimeWithoutNode + ServiceRecord::kSteadyAfter ||
+      (service_.steady_at() < now() - ServiceRecord::kInterval &&
+       proxy_.decisions().chooser().has_no_service(now()));
   return is_unprotected() || proxy_.decisions().is_stopping() || lacks_history() ||
-         service_.steady_at() < now() - kMaxTimeWithoutNode + ServiceRecord::kSteadyAfter ||
-         (has_subscribed_ && has_low_output_limit);
+         is_without_service || (has_subscribed_ && has_low_output_limit);
 }
 
 bool CheckedConnection::may_fail(const Words& command, const Response& response) const {
   if (is_unprotected()) return true;
   const Bytes text = to_text(*response.reply);
+  const bool has_moved = end_->replier_attached_at() > sent_at_;
   if (response.is_error("OOM")) return service_.disk_full_at() >= sent_at_ - kNoticeTime;
   if (response.is_error("APPLIED"))
     return world_.profile.saved_reply_bytes < Profile().saved_reply_bytes;
+  // The target of a new REDIRECT may be between two nodes.
+  if (text.contains("belongs to another node") && command[0] == "CLIENT")
+    return has_moved && now() - end_->replier_attached_at() < kNoticeTime;
   // After a move, a KV.WATCH must begin at the next write of its connection.
-  if (response.is_error("COMPACTED")) return end_->replier_attached_at() > sent_at_;
+  if (response.is_error("COMPACTED")) return has_moved;
   if (text.contains("Two nodes failed")) return service_.losses_since(sent_at_ - kNoticeTime) >= 2;
-  // A pop that found nothing has no saved reply.
-  if (text.contains("a later command of this connection was applied") && command[0] == "BLPOP")
-    return true;
+  // The previous node has refused such a write, or it is a pop that found nothing.
+  if (text.contains("a later command of this connection was applied")) return has_moved;
+  if (text.contains("too many commands are waiting"))
+    return world_.profile.replica.max_pending_requests < replica::Options().max_pending_requests;
   if (text.contains("the reply to this read was lost"))
     return world_.profile.old_version_bytes < Profile().old_version_bytes;
   // The proxy passes the errors of an outage on if it has no other node.

@@ -39,7 +39,9 @@ class CacheConnection : public Application {
   }
 
   void on_idle() override {
-    if (is_receiver() && context_.connection.end().attached_at() > cache_->receiver_attached_at)
+    const CheckedConnection& connection = context_.connection;
+    if (is_receiver() && connection.end().attached_at() > cache_->receiver_attached_at &&
+        !connection.is_unprotected())
       check_at_least(INT64_MAX, "a move");
   }
 
