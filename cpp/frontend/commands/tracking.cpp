@@ -67,9 +67,7 @@ void send_invalidation(const PushBatch& batch, TrackedKeys& tracked, kv::Reply k
     return batch.watches.redirect(receiver->id, std::move(keys));
   }
   // Unless this node has seen the target end, it may still be moving.
-  if (moves_with_target && !tracked.redirect_broken &&
-      (receiver == nullptr || is_outage(*receiver->close_reason()) ||
-       receiver->close_reason() == CloseReason::kNotResumed)) {
+  if (moves_with_target && !tracked.redirect_broken) {
     tracked.invalidate_all = true;
     return;
   }

@@ -13,14 +13,17 @@
 namespace kvcluster::frontend {
 namespace {
 
-// Tells the clients that redirect their invalidations to a stream that it has ended for good.
-void break_redirects(const ClientState& target, KeyWatches& watches) {
+// Tells the clients that redirect their invalidations to a stream that it has ended for good. A
+// stream of an earlier epoch ends because it has moved.
+void break_redirects(const ClientState& target, Parts& parts) {
+  KeyWatches& watches = parts.listeners.watches;
   const auto reason = target.close_reason();
   const bool may_move = reason && (is_outage(*reason) || reason == CloseReason::kNotResumed);
   if (may_move || target.stream.redirectors == StreamTraits::Redirectors::kNone) return;
   for (const std::uint64_t id : watches.connections()) {
     TrackedKeys* const tracked = watches.tracked(id);
-    if (tracked != nullptr && tracked->tracking.redirect == target.client_id)
+    if (tracked != nullptr && tracked->tracking.redirect == target.client_id &&
+        parts.registry.all().at(id)->stream.epoch == target.stream.epoch)
       tracked->redirect_broken = true;
   }
 }
@@ -42,7 +45,7 @@ Connection::Connection(std::uint64_t id, std::string address, Parts& parts,
 }
 
 Connection::~Connection() {
-  break_redirects(client_, parts_.listeners.watches);
+  break_redirects(client_, parts_);
   if (blocker_.may_write()) parts_.key_waits.mark_ready(client_.id);
   parts_.key_waits.remove(client_.id);
   parts_.listeners.remove(client_);
