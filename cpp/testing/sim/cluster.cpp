@@ -8,6 +8,7 @@
 
 #include "base/check_handler.hpp"
 #include "testing/sim/formation.hpp"
+#include "testing/sim/sick_nodes.hpp"
 
 namespace kvcluster::sim {
 
@@ -79,11 +80,21 @@ void Cluster::safety_phase() {
   run_until(kOrigin + options_.time, [] { return false; });
 }
 
-// The phase has its own nodes, so their events enter the timeline only to explain a violation.
 void Cluster::formation_phase() {
   if (!random_stream(options_.seed, Stream::kFaults, 62).chance(1, 4)) return;
   Trace trace(options_.with_timeline);
-  const auto violation = simulate_formation(options_.seed, scheduler_.now(), trace);
+  adopt(simulate_formation(options_.seed, scheduler_.now(), trace), trace);
+}
+
+void Cluster::sick_node_phase() {
+  if (options_.seed % 4 != 0) return;
+  const auto sickness = static_cast<Sickness>(options_.seed / 4 % kSicknesses);
+  Trace trace(options_.with_timeline);
+  adopt(simulate_sick_node(sickness, options_.seed, scheduler_.now(), trace).violation, trace);
+}
+
+// These phases have their own nodes, whose events enter the timeline only to explain a violation.
+void Cluster::adopt(const std::optional<Violation>& violation, Trace& trace) {
   if (!violation) return;
   for (TimelineItem& item : trace.take_timeline())
     trace_.record(item.at, item.node, item.kind, std::move(item.text));
@@ -102,6 +113,7 @@ SimulationResult Cluster::run() {
     safety_phase();
     if (!invariants_.violation()) liveness_phase();
     if (!invariants_.violation()) formation_phase();
+    if (!invariants_.violation()) sick_node_phase();
   } catch (const CheckFailure& failure) {
     // The run ends here, so the object that threw is not used again.
     invariants_.report(Check::kAssertion, 0, failure.what());

@@ -36,6 +36,8 @@ class Cluster final : ClusterCore {
   }
   void safety_phase();
   void formation_phase();
+  void sick_node_phase();
+  void adopt(const std::optional<Violation>& violation, Trace& trace);
   [[nodiscard]] bool is_fault_enabled(std::uint64_t number) const;
   [[nodiscard]] Host& node(std::uint8_t id) override {
     if (id == 1 && second_cluster_ != nullptr) return *second_cluster_;

@@ -48,8 +48,7 @@ class SickNodeRun final : ClusterCore {
     if (!run_until(now() + seconds(30), [this] { return leader() != 0; })) {
       report("no leader was elected in 30 s");
     } else if (sickness_ != Sickness::kSlowSyncs) {
-      start_application();
-      is_fault(sickness_) ? check_recovery() : check_left_alone();
+      sickness_ < Sickness::kBusy ? check_recovery() : check_left_alone();
     }
     for (TimelineItem& item : trace_.take_timeline())
       trace.record(item.at, item.node, item.kind, std::move(item.text));
@@ -79,7 +78,8 @@ class SickNodeRun final : ClusterCore {
   }
   void after_event() override {
     const std::uint8_t used = proxy_ ? proxy_->node_in_use() : 0;
-    if (used != 0 && std::exchange(proxy_node_, used) != used) ++moves_;
+    if (used == 0 || used == proxy_node_) return;
+    if (std::exchange(proxy_node_, used) != 0) ++moves_;
   }
 
   void start_nodes() {
@@ -138,9 +138,12 @@ class SickNodeRun final : ClusterCore {
   // --- Faults ---
 
   void check_recovery() {
+    start_application();
     const std::int64_t speed = run_for(between_ms(1000, 1100));
     const std::uint64_t transfers = invariants_.transfers();
-    const bool hits_leader = sickness_ >= Sickness::kPreferredThrottled || random_.chance(1, 2);
+    const bool hits_leader = sickness_ < Sickness::kLostFlow
+                                 ? random_.chance(1, 2)
+                                 : sickness_ >= Sickness::kPreferredThrottled;
     inject(hits_leader ? leader() : proxy_node_);
     run_for(kRecoveryTime);
     if (const std::int64_t later = run_for(kRecoveryTime); 5 * later < 4 * speed)
@@ -213,7 +216,7 @@ class SickNodeRun final : ClusterCore {
   void check_left_alone() {
     const std::uint64_t transfers = invariants_.transfers();
     const Term term = invariants_.newest_term();
-    moves_ = 0;
+    start_application();
     add_load();
     run_for(kHealthyTime);
     // Only a transfer shows that a limit, unlike a fault, follows the leader.
@@ -228,9 +231,12 @@ class SickNodeRun final : ClusterCore {
 
   void add_load() {
     trace_.record(now() - kOrigin, 0, "fault", std::string(to_string(sickness_)));
-    const auto delay_loaded_nodes = [this](Duration period, Duration time, bool is_work) {
+    const bool loads_leader = random_.chance(3, 5);
+    const bool loads_proxy_node = !loads_leader || random_.chance(1, 3);
+    const auto delay_loaded_nodes = [=, this](Duration period, Duration time, bool is_work) {
       repeat(period, [=, this] {
-        for (const std::uint8_t id : {leader(), proxy_node_}) pause(id, time, is_work);
+        if (loads_leader) pause(leader(), time, is_work);
+        if (loads_proxy_node) pause(proxy_node_, time, is_work);
       });
     };
     const Duration time = between_ms(60, 300);

@@ -23,24 +23,25 @@ enum class Sickness : std::uint8_t {
   kHungDisk,
   kLossy,
   kThrottled,
+  // These hit the proxy's node.
   kLostFlow,  // a firewall forgets the proxy's connections to that node, or to all nodes
   kCutPath,   // only the proxy cannot reach the node
   // These hit the leader.
   kPreferredThrottled,  // it has the highest priority
   kCutLink,             // to one follower
   kLossyLink,           // to one follower
-  // No node is sicker than the others.
-  kBusy,          // long work delays the leader and the proxy's node
+  // No node is sicker than the others. A load stays with the leader, the proxy or both.
+  kBusy,          // long work delays the loaded nodes
   kDistant,       // one member is at another site
   kAllSlow,       // all links and disks become slow
-  kTightLimit,    // a processor quota throttles the leader and the proxy's node, wherever they are
+  kTightLimit,    // a processor quota throttles the loaded nodes
   kRandomPauses,  // may cause the moves and transfers that the backoffs allow
   kSlowSyncs,     // each takes over half the longest election timeout, and a leader must be elected
 };
 inline constexpr std::uint64_t kSicknesses = 17;
+inline constexpr auto kSickNodeFaults = static_cast<std::uint64_t>(Sickness::kBusy);
 
 [[nodiscard]] std::string_view to_string(Sickness sickness);
-[[nodiscard]] constexpr bool is_fault(Sickness sickness) { return sickness < Sickness::kBusy; }
 
 struct SickNodeResult {
   std::optional<Violation> violation;
