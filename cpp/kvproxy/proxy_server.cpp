@@ -79,6 +79,8 @@ ProxyServer::Node::Node(ProxyServer& server, NodeIndex index, const NodeOptions&
       readyz(server.io_, {options.client.host, options.http_port}, tls,
              [&server, index](const proxy::CheckResult& result, bool is_news) {
                if (is_news) server.prober_.probe_again(index);
+               // That probe shows whether the node has died, or only lacks an HTTP port.
+               if (is_news && result.outcome == proxy::Outcome::kRejected) return;
                if (server.prober_.rejects_probes(index)) server.on_node_result(index, result);
              }) {}
 

@@ -88,7 +88,8 @@ void Prober::on_result(const Route& route, Path& path, Instant now) {
   const std::optional<CheckResult> result = path.link->result();
   // A new link shows at once whether the node has died.
   if (!result && route.is_main() && now >= path.dial_at) open(route, path, now);
-  if (!result || route.epoch) return;
+  if (route.epoch) return probe_again(route.node);  // Its only event is its end.
+  if (!result) return;
   // The kernel of a dying node may accept one more connection, and then resets it.
   const bool had_answered = std::exchange(path.has_answered, result->has_answer());
   had_answered && result->outcome == Outcome::kRejected ? open(route, path, now)
