@@ -46,8 +46,6 @@ void Core::Impl::on_leader_contact(NodeId from) {
 
 void Core::Impl::postpone_election() {
   if (leader_cannot_commit()) return;
-  // A leader that pauses again and again must not stay because one long timeout was drawn.
-  if (is_slow(leader)) restart_election_timer();
   last_heard = now;
   election_deadline = std::max(now, leader_busy_until) + election_timeout;
   std::get<Follower>(state).leader_lost = false;

@@ -82,6 +82,8 @@ void VoterProbes::compare_delays() {
 std::optional<raft::SlowNodes> VoterProbes::advance() {
   const Instant now = context_.now;
   if (now < next_round_) return std::nullopt;
+  // A processor quota never stops a node for this long, so load is not what slows it.
+  if (now - next_round_ > kStallDelay) load_ = {};
   next_round_ = now + kProbeInterval;
   compare_delays();
   raft::SlowNodes result;

@@ -23,6 +23,8 @@ class VoterProbes {
   void on_connected(const Hello& hello);
   void on_probe(NodeId from, const DelayProbe& probe) const;
   void on_reply(NodeId from, const DelayReply& reply);
+  // Long work has delayed the next round, which is therefore no sign of a pause.
+  void on_resumed() { next_round_ = context_.now; }
   // Runs a round if one is due, and returns its result for the core.
   [[nodiscard]] std::optional<raft::SlowNodes> advance();
   [[nodiscard]] Instant next_deadline() const {

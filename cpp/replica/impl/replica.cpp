@@ -168,6 +168,7 @@ void Replica::resumed(Instant now, Duration stall, bool was_interrupted) {
   if (impl_->core.leader() != kNoNode) impl_->timeouts.restart(now);
   if (was_interrupted) return;
   impl_->absences.on_resumed(stall);
+  impl_->probes.on_resumed();
   impl_->service.on_resumed(now, stall);
 }
 

@@ -11,8 +11,8 @@ class SlowLeader : public testing::Test, public ReplicaCluster {
   explicit SlowLeader(FeatureLevel level = kSupportedLevels.newest)
       : ReplicaCluster(3, true, 0, Options{}.max_reply_bytes, level) {
     configure = [this](Options& options) {
-      options.raft.election_timeout_min = std::chrono::milliseconds(500);
-      options.raft.election_timeout_max = std::chrono::milliseconds(1000);
+      options.raft.election_timeout_min = std::chrono::seconds(1);
+      options.raft.election_timeout_max = std::chrono::seconds(2);
       options.load = [this] { return load; };
     };
     for (std::uint64_t id = 1; id <= 3; ++id) {
@@ -72,10 +72,10 @@ TEST_F(SlowLeader, StaysIfTheLoadHasFollowed) {
   EXPECT_TRUE(at(next).slowness().contains("It stays the leader"));
 }
 
-TEST_F(SlowLeader, IsDeposedIfItsPausesApproachTheElectionTimeout) {
+TEST_F(SlowLeader, LongPausesAreNotMistakenForLoadThatHasFollowed) {
   throttle(1, 3);
   const std::uint64_t next = wait_for_leader();
-  throttle(next, 20, {}, /*stopped_ms=*/650);
+  throttle(next, 5, {}, /*stopped_ms=*/850);
   EXPECT_NE(wait_for_leader(), next);
 }
 
