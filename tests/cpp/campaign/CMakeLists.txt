@@ -33,6 +33,8 @@ foreach(mutant IN ITEMS
         OldEpochAccepted ResumeBeforeFence SavedReplyIgnored OvertakenWriteRuns OvertakenReadRuns
         MissingRepliesTrusted StateAheadOfReplies WatchRenewedByMove ResumedPopUnconfirmed
         ReturnedPopReplied LateSavedReply HungUpStreamResumed PartialFramePassed
+        HistorySkipped SubscriptionNotJournaled SubscribeAfterOwnWrite CacheKeptAtMove
+        CacheKeptAfterReplies WatchRestartsAtMove ClientIdChangesAtMove
         FailedRequestKeepsPops)
   add_test(NAME Mutants.SimulatorFinds${mutant}
            COMMAND kv_sim_mutants --first 1 --seeds 100 --seconds 60 --jobs 2 ${mutant})

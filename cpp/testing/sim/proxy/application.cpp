@@ -30,6 +30,10 @@ class PipelineInFlight {
 
   [[nodiscard]] bool empty() const { return next_ == commands_.size(); }
 
+  [[nodiscard]] bool awaits_subscription() const {
+    return !empty() && commands_[next_][0].ends_with("SUBSCRIBE");
+  }
+
   void send() {
     const bool is_first = commands_.empty();
     commands_ = application_.next_pipeline();
@@ -69,6 +73,17 @@ class PipelineInFlight {
 
 }  // namespace
 
+// Messages wait behind a SUBSCRIBE that a silent peer delays, while the stream gets new frames.
+// Random faults rarely cause a move at that time.
+void ProxiedWorkloads::maybe_interrupt(const CheckedConnection& connection, Random& random) {
+  const Host* const host = connection.replier();
+  const Duration wait = now() - connection.replier_asked_at();
+  if (world_.profile.proxy_link_fault_permille > 0 && host != nullptr &&
+      wait > std::chrono::milliseconds(500) && wait < std::chrono::seconds(1) &&
+      random.chance(1, 2))
+    proxies_.back().fail_link(host->id(), std::chrono::seconds(2));
+}
+
 Task ProxiedWorkloads::run_application(RespClient& client, Application::Factory make) {
   Random& random = client.random();
   for (;;) {
@@ -93,6 +108,7 @@ Task ProxiedWorkloads::run_application(RespClient& client, Application::Factory 
       } else if (!pipeline.receive(response)) {
         break;
       }
+      if (!response.reply && pipeline.awaits_subscription()) maybe_interrupt(connection, random);
       if (is_busy && pipeline.empty()) send_at = now() + pause_(random, std::chrono::seconds(2));
       if (client.is_open() && !client.has_unread_output()) application->on_idle();
     }

@@ -30,6 +30,7 @@ struct ProxiedWorkloads::Session {
   Bytes name{};
   std::optional<std::vector<Bytes>> queued{};     // the values of the open transaction
   std::map<kv::Database, std::size_t> watched{};  // the length of the list at WATCH
+  bool has_failed_watch = false;
 };
 
 auto ProxiedWorkloads::make_pipeline(Random& random, const Session& session) -> std::vector<Words> {
@@ -91,7 +92,9 @@ Task ProxiedWorkloads::send_pipelines(RespClient& client) {
         const Response response = co_await client.listen(kMaxPause);
         if (!response.reply && client.is_open())
           client.report(Check::kProxy, "the pause never ends");
-        connection.check(rest.front(), response);
+        if (!session.has_failed_watch || !response.is_error("EXECABORT"))
+          connection.check(rest.front(), response);
+        session.has_failed_watch |= rest.front()[0] == "WATCH" && !response.ok();
         if (!response.reply && connection.end().has_ended_without_doubt()) {
           session.queued.reset();
           set_unknown({});

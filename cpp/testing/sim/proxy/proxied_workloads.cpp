@@ -28,10 +28,21 @@ ProxiedWorkloads::ProxiedWorkloads(World& world, const Hosts& hosts, Pause pause
            make_subscriber, make_subscriber, make_subscriber, make_cache, make_target,
            make_redirecting, make_watcher, make_reader})
     tasks_.push_back(run_application(new_client(), make));
+  if (world_.profile.proxy_link_fault_permille > 0) tasks_.push_back(cut_off_proxy(new_client()));
   world_.on_notified = [this](std::uint8_t node, const node::AppliedEvents& events) {
     feed_.record(node, events);
     if (events.skipped_to != Index{}) service_.on_snapshot(node, events.skipped_to);
   };
+}
+
+// The cluster continues meanwhile, so a node that restarts lacks what the streams have missed.
+Task ProxiedWorkloads::cut_off_proxy(RespClient& timer) {
+  for (;;) {
+    co_await timer.sleep_up_to(std::chrono::seconds(40));
+    const Duration time = random_duration(timer.random(), std::chrono::seconds(6));
+    for (std::uint8_t id = 1; id <= world_.profile.nodes && !proxies_.empty(); ++id)
+      proxies_.back().fail_link(id, time);
+  }
 }
 
 Task ProxiedWorkloads::record_service(RespClient& timer) {

@@ -40,6 +40,7 @@ class ProxiedWorkloads {
   [[nodiscard]] Instant now() const { return world_.scheduler.now(); }
   [[nodiscard]] Bytes unique_value() { return fmt::format("p{}:", ++last_value_); }
   Task restart_proxies(RespClient& timer);
+  Task cut_off_proxy(RespClient& timer);
   Task record_service(RespClient& timer);
   Task publish_directly(RespClient& client);
   // Starts the next proxy if the last one accepts no more clients.
@@ -50,6 +51,7 @@ class ProxiedWorkloads {
 
   // application.cpp
   Task run_application(RespClient& client, Application::Factory make);
+  void maybe_interrupt(const CheckedConnection& connection, Random& random);
 
   // proxied_pipelines.cpp
   Task send_pipelines(RespClient& client);

@@ -51,9 +51,17 @@ void SimulatedProxy::log(std::string_view line) {
   if (world_.trace.with_timeline()) world_.trace.record(now() - kOrigin, 0, "proxy", Bytes(line));
 }
 
+NodeIndex SimulatedProxy::index_of(std::uint8_t id) const {
+  return static_cast<NodeIndex>(std::ranges::find(order_, id) - order_.begin());
+}
+
 bool SimulatedProxy::reaches(std::uint8_t id) const {
-  const auto node = static_cast<NodeIndex>(std::ranges::find(order_, id) - order_.begin());
-  return !is_down(node) && !world_.network.is_isolated(id);
+  return !is_down(index_of(id)) && !world_.network.is_isolated(id);
+}
+
+void SimulatedProxy::fail_link(std::uint8_t id, Duration time) {
+  Path& path = paths_[index_of(id)];
+  if (!is_down(index_of(id)) && path.delayed == 0) path.down_until = now() + time;
 }
 
 // --- a planned stop ---

@@ -39,6 +39,8 @@ class SimulatedProxy final : proxy::Ports, proxy::Prober::Ports {
   }
   // Returns false while a fault separates the proxy from that node.
   [[nodiscard]] bool reaches(std::uint8_t id) const;
+  // Fails the link to that node for `time`, unless it has failed already.
+  void fail_link(std::uint8_t id, Duration time);
   // Has the effect of SIGTERM.
   void shut_down();
   [[nodiscard]] bool accepts_clients() const { return proxy_.accepts_clients(now()); }
@@ -55,6 +57,7 @@ class SimulatedProxy final : proxy::Ports, proxy::Prober::Ports {
 
   [[nodiscard]] Instant now() const { return world_.scheduler.now(); }
   [[nodiscard]] Host& host_of(proxy::NodeIndex node) const { return *hosts_[order_[node]]; }
+  [[nodiscard]] proxy::NodeIndex index_of(std::uint8_t id) const;
   [[nodiscard]] proxy::Proxy::Options make_options();
   // Runs `action` as an event of its own, because the Proxy must not be reentered.
   void soon(std::function<void()> action);
