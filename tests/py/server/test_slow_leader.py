@@ -26,6 +26,6 @@ def test_throttled_leader_gives_way_and_is_named(start_cluster: StartCluster) ->
     with in_background(partial(throttle, cluster.pid(slow))):
         wait_for_log(cluster, slow, "a majority finds this node slow")
         wait_for_log(cluster, slow, warning)
-        cluster.wait_for(lambda: warning in fetch(cluster, "", first), what="a peer's status page")
+        cluster.wait_for(lambda: warning in fetch(cluster, "status", first), what="a report")
         assert 'kvcluster_warning{name="node_slow"} 1' in fetch(cluster, "metrics", slow)
         cluster.wait_for(lambda: cluster.leader() in (first, second), what="another leader")
