@@ -18,6 +18,8 @@ namespace {
 constexpr std::size_t kCheckIntervalBytes = std::size_t{4} << 20U;
 // An idle stream needs a recent cursor, because the next node may have restarted.
 constexpr Duration kCursorInterval = std::chrono::seconds(1);
+// A proxy holds each incomplete frame, and thousands of streams may get the history at once.
+constexpr std::size_t kHistoryFrameBytes = std::size_t{16} << 10U;
 
 // A separately stored payload is shared between subscriptions and protocol versions, but costs each
 // receiver two references. Returns true if those take less memory than the copies.
@@ -45,10 +47,13 @@ void Subscribers::publish(const node::AppliedEvents& events) {
   const std::size_t max_bytes = view_.options().budget().message_history_bytes;
   history_.is_being_sent = true;
   for (auto next = messages.begin(); next != messages.end(); ++next) {
-    history_.add(*next, now, max_bytes);
+    // An idle stream gets a new cursor at the latest when a quarter of the history is new.
+    const std::size_t bytes = std::min(history_.add(*next, now, max_bytes), max_bytes);
+    next_renewal_ -= kCursorInterval * static_cast<std::int64_t>(4 * bytes) /
+                     static_cast<std::int64_t>(max_bytes + 1);
     auto sent = next;
     if (mutated(Mutant::kMessagesReordered)) sent = messages.begin() + (messages.end() - next - 1);
-    deliver(*sent, Source::kLive);
+    deliver(*sent);
   }
   history_.is_being_sent = false;
   if (const kv::StateMachine* const state = view_.state()) {
@@ -70,29 +75,50 @@ void Subscribers::poll(Instant now) {
 
 // One pass serves all streams, which usually move together.
 void Subscribers::send_history() {
-  const std::set<std::uint64_t> due = std::exchange(listeners_.due_streams, {});
+  const Streams due = std::exchange(listeners_.due_streams, {});
+  Streams behind;
   Index first = ClientSubscriptions::kLive;
+  Index last;
   for (const std::uint64_t id : due) {
-    ConnectedClient* const client = host_.find(id);
-    if (client == nullptr || !client->connection.client().subscribed.is_behind()) continue;
-    const Index cursor = client->connection.client().subscribed.sent_through;
-    bool is_complete = history_.is_complete_after(cursor);
+    if (host_.find(id) == nullptr || !state_of(id).subscribed.is_behind()) continue;
+    const ClientSubscriptions& subscribed = state_of(id).subscribed;
+    bool is_complete = history_.is_complete_after(subscribed.sent_through);
     if (mutated(Mutant::kShortHistoryTrusted)) is_complete = true;
-    if (is_complete) first = std::min(first, cursor);
-    if (!is_complete) client->connection.close(CloseReason::kMessagesGone);
+    if (!is_complete) {
+      host_.find(id)->connection.close(CloseReason::kMessagesGone);
+      continue;
+    }
+    behind.insert(id);
+    first = std::min(first, subscribed.sent_through);
+    last = std::max(last, subscribed.awaited);
   }
   if (mutated(Mutant::kHistorySkipped)) first = ClientSubscriptions::kLive;
-  history_.is_being_sent = true;
-  for (const MessageHistory::Entry& entry : history_.after(first))
-    deliver(entry.message, Source::kHistory);
+  Index previous;
+  std::size_t frame_bytes = 0;
+  for (const auto& [message, added_at] : history_.after(first)) {
+    if (message.index > last) break;
+    if (std::exchange(previous, message.index) != message.index &&
+        frame_bytes >= kHistoryFrameBytes) {
+      end_history_frames(behind, message.index.prev());
+      frame_bytes = 0;
+    }
+    history_.is_being_sent = true;
+    deliver(message, &behind);
+    if (!receivers_.empty()) frame_bytes += sizeof(message) + message.publication.message.size();
+  }
+  end_history_frames(behind, last);
+  for (const std::uint64_t id : due) flush(id);
+}
+
+void Subscribers::end_history_frames(const Streams& behind, Index index) {
   history_.is_being_sent = false;
-  for (const std::uint64_t id : due) {
+  for (const std::uint64_t id : behind) {
     if (host_.find(id) == nullptr || state_of(id).is_closing()) continue;
     ClientSubscriptions& subscribed = state_of(id).subscribed;
-    if (subscribed.is_behind()) subscribed.sent_through = subscribed.awaited;
+    subscribed.sent_through =
+        std::max(subscribed.sent_through, std::min(index, subscribed.awaited));
   }
   enforce_output_limits();
-  for (const std::uint64_t id : due) flush(id);
 }
 
 // Any client can claim a cursor, so it must not gain messages that it could not have received.
@@ -111,26 +137,33 @@ void Subscribers::flush(std::uint64_t id) {
   host_.after_progress(*client);
 }
 
-void Subscribers::deliver(const node::AppliedEvents::Message& message, Source source) {
+void Subscribers::deliver(const node::AppliedEvents::Message& message, const Streams* behind) {
   const kv::Publication& publication = message.publication;
   if (!publication.is_sharded && publication.channel == kSwitchChannel) return;
   std::vector<Delivery> deliveries;  // collected first, because sending can close subscribers
-  const ConnectionIds skipped = listeners_.subscriptions.match(
+  ConnectionIds skipped = listeners_.subscriptions.match(
       view_, publication.channel, publication.is_sharded,
       [&](ChannelKind kind, BytesView name, const auto& subscribers) {
         Delivery& delivery = deliveries.emplace_back(kind, Bytes(name));
-        for (const auto& [connection, after] : subscribers) {
-          if (after < message.index) delivery.connections.push_back(connection);
+        const auto add = [&](const auto& subscriber) {
+          if (subscriber.second < message.index) delivery.connections.push_back(subscriber.first);
+        };
+        if (behind == nullptr || subscribers.size() <= behind->size())
+          return void(std::ranges::for_each(subscribers, add));
+        for (const std::uint64_t id : *behind) {
+          if (const auto found = subscribers.find(id); found != subscribers.end()) add(*found);
         }
       });
+  if (behind != nullptr)
+    std::erase_if(skipped, [&](std::uint64_t id) { return !behind->contains(id); });
   close(skipped, "closed the subscriber, whose patterns took too long to match",
         LimitKind::kExecutionTime);
-  if (!deliveries.empty()) send(deliveries, message, source);
+  if (!deliveries.empty()) send(deliveries, message, /*is_history=*/behind != nullptr);
   if (added_bytes_ > kCheckIntervalBytes) enforce_output_limits();
 }
 
 void Subscribers::send(const std::vector<Delivery>& deliveries,
-                       const node::AppliedEvents::Message& message, Source source) {
+                       const node::AppliedEvents::Message& message, bool is_history) {
   const kv::Publication& publication = message.publication;
   std::size_t receivers = 0;
   for (const Delivery& delivery : deliveries) receivers += delivery.connections.size();
@@ -151,7 +184,7 @@ void Subscribers::send(const std::vector<Delivery>& deliveries,
       if (client == nullptr) continue;
       const ClientState& state = client->connection.client();
       const bool is_live = state.subscribed.sent_through == ClientSubscriptions::kLive;
-      if (source == Source::kLive ? !is_live : !awaits(*client, message.index)) continue;
+      if (is_history ? !awaits(*client, message.index) : !is_live) continue;
       wire::SharedOutput& head = state.version == wire::RespVersion::kResp3 ? resp3 : resp2;
       if (head.size() == 0) head = encode(delivery, state.version, publication, !is_separate);
       push(*client, head, message.index);
@@ -188,7 +221,7 @@ void Subscribers::announce_leader() {
     Delivery delivery{ChannelKind::kChannel, found->first};
     for (const auto& [connection, after] : found->second)
       delivery.connections.push_back(connection);
-    send({delivery}, {Index{}, {.channel = delivery.name, .message = text}}, Source::kLive);
+    send({delivery}, {Index{}, {.channel = delivery.name, .message = text}}, /*is_history=*/false);
     enforce_output_limits();
   }
 }
@@ -238,9 +271,10 @@ void Subscribers::close_listeners() {
   if (mutated(Mutant::kListenersStay)) return;
   const bool invalidates = view_.now() >= next_invalidation_ && view_.changes() != nullptr;
   if (invalidates) next_invalidation_ = view_.now() + kCursorInterval;
-  ConnectionIds listeners = subscribed_before(ClientSubscriptions::kLive);
-  std::erase_if(listeners,
-                [this](std::uint64_t id) { return state_of(id).stream.moves_listeners; });
+  ConnectionIds listeners;
+  for (const auto& [id, client] : registry_.all()) {
+    if (!client->subscribed.empty() && !client->stream.moves_listeners) listeners.push_back(id);
+  }
   for (const std::uint64_t id : listeners_.watches.connections()) {
     const bool waits = state_of(id).stream.moves_listeners;
     if (!waits) listeners.push_back(id);

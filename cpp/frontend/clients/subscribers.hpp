@@ -9,6 +9,7 @@
 
 #include <absl/container/flat_hash_map.h>
 
+#include <set>
 #include <string_view>
 #include <tuple>
 #include <vector>
@@ -40,14 +41,16 @@ class Subscribers {
   using ConnectionIds = std::vector<std::uint64_t>;
   struct Delivery;
 
-  // A message is sent once as it is applied, and again from the history to the streams that await
-  // it.
-  enum class Source : std::uint8_t { kLive, kHistory };
+  using Streams = std::set<std::uint64_t>;
 
   void send_history();
-  void deliver(const node::AppliedEvents::Message& message, Source source);
+  // Lets the streams send a frame, whose output has their messages through the entry `index`.
+  void end_history_frames(const Streams& behind, Index index);
+  // A message goes to the live subscribers as it is applied, and later to streams that are
+  // `behind`.
+  void deliver(const node::AppliedEvents::Message& message, const Streams* behind = nullptr);
   void send(const std::vector<Delivery>& deliveries, const node::AppliedEvents::Message& message,
-            Source source);
+            bool is_history);
   [[nodiscard]] bool awaits(ConnectedClient& client, Index index);
   // Encodes a message, without its payload if that is stored separately.
   [[nodiscard]] wire::SharedOutput encode(const Delivery& delivery, wire::RespVersion version,

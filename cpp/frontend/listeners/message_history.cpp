@@ -12,12 +12,13 @@ std::size_t bytes_of(const MessageHistory::Entry& entry) {
 
 }  // namespace
 
-void MessageHistory::add(const node::AppliedEvents::Message& message, Instant now,
-                         std::size_t max_bytes) {
+std::size_t MessageHistory::add(const node::AppliedEvents::Message& message, Instant now,
+                                std::size_t max_bytes) {
   const bool fits = message.publication.message.size() <= max_bytes;
   if (fits) bytes_ += bytes_of(entries_.emplace_back(message, now));
   trim(now, fits ? max_bytes : 0);
   if (!fits) complete_after_ = message.index;
+  return sizeof(Entry) + message.publication.channel.size() + message.publication.message.size();
 }
 
 void MessageHistory::advance(Index index, const std::shared_ptr<const kv::UserMap>& users) {
@@ -29,7 +30,7 @@ void MessageHistory::advance(Index index, const std::shared_ptr<const kv::UserMa
   for (const auto& [name, user] : *users) {
     const auto old = users_->find(name);
     if (old == users_->end() || old->second.created_at != user.created_at ||
-        old->second.selectors != user.selectors)
+        (user.enabled && !old->second.enabled) || old->second.selectors != user.selectors)
       permissions_changed_by_[name] = index;
   }
   users_ = users;

@@ -28,8 +28,8 @@ class MessageHistory {
     Instant added_at;
   };
 
-  // Requires: the messages are added in log order, after through().
-  void add(const node::AppliedEvents::Message& message, Instant now, std::size_t max_bytes);
+  // Returns the message's size. Requires: the messages are added in log order, after through().
+  std::size_t add(const node::AppliedEvents::Message& message, Instant now, std::size_t max_bytes);
   // All messages through `index` have been added, and `users` are those at that index.
   void advance(Index index, const std::shared_ptr<const kv::UserMap>& users);
   // A restart or a snapshot has skipped the entries through `index`.
@@ -44,7 +44,8 @@ class MessageHistory {
     return index < restarted_after_ && now - restarted_at_ < kMaxAge;
   }
   [[nodiscard]] std::ranges::subrange<std::deque<Entry>::const_iterator> after(Index index) const;
-  // Returns false if the user was created, or had other permissions, at the entry `index`.
+  // Returns false if the user was missing or disabled, or had other permissions, at the entry
+  // `index`.
   [[nodiscard]] bool had_same_permissions(BytesView user, Index index) const;
 
   // While it is set, a subscriber's output may end within the messages of an entry.

@@ -7,6 +7,8 @@ namespace kvcluster::frontend {
 namespace {
 
 constexpr Duration kRenewalInterval = std::chrono::milliseconds(500);
+// A busy cluster displaces the messages after a cursor sooner than the saved replies.
+constexpr Duration kCursorRenewalInterval = std::chrono::milliseconds(50);
 
 }  // namespace
 
@@ -24,8 +26,9 @@ void Framer::flush(bool follows_log) {
                   place.listening ? place.listening->invalidation : wire::Invalidation::kNone};
   const std::pair indexes(place.since, place.listening ? place.listening->cursor : Index{});
   const Instant now = follows_log ? context_.parts.view.now() : Instant{};
+  const Duration interval = place.listening ? kCursorRenewalInterval : kRenewalInterval;
   const bool is_renewal_due =
-      follows_log && indexes != sent_indexes_ && now >= renewed_at_ + kRenewalInterval;
+      follows_log && indexes != sent_indexes_ && now >= renewed_at_ + interval;
   const bool has_changes = header_.state || header_.replaces_journal || !header_.journal.empty();
   if (staged_.size() == 0 && news == sent_ && !has_changes && !is_renewal_due) return;
   sent_ = news;

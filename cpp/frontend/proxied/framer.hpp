@@ -19,7 +19,7 @@ class Framer {
   [[nodiscard]] const wire::StreamFrame& header() const { return header_; }
 
   // Sends a frame if there is anything new. A later log index alone is new only if the stream
-  // `follows_log`, and at most twice a second.
+  // `follows_log`, and some time has passed.
   void flush(bool follows_log);
   // Makes the next flush() send a frame.
   void renew() { sent_.reset(); }

@@ -94,7 +94,7 @@ bool Resumption::advance() {
     if (!listeners_.start(event_classes_)) return false;
     phase_ = Phase::kRunning;
     undecided_until_ = doubt_.undecided_until();
-    if (span_.begin() >= undecided_until_) listeners_.finish();
+    if (hello_.place.answered >= undecided_until_) listeners_.finish();
     framer_.renew();
     return true;
   }

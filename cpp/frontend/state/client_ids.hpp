@@ -30,6 +30,9 @@ class ClientIds {
     const std::uint64_t hash = siphash13({key.u64(), key.u64()}, std::to_string(stream));
     return static_cast<std::int64_t>(kMinStreamId + (hash >> 13U));
   }
+  [[nodiscard]] static bool is_of_stream(std::int64_t id) {
+    return id >= std::int64_t{kMinStreamId};
+  }
   // The inverse of of(). The connection need not exist.
   // Errors: kInvalidArgument, with the text of the error reply, for an id of another process.
   [[nodiscard]] Result<std::uint64_t> local_connection(std::int64_t id) const {
@@ -38,7 +41,7 @@ class ClientIds {
     return fail(ErrorCode::kInvalidArgument,
                 "ERR client ID " + std::to_string(id) +
                     " belongs to another node, or predates a restart. This command requires both "
-                    "connections to be open and to use the same node");
+                    "connections to use the same node");
   }
 
  private:

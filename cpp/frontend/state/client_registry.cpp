@@ -22,6 +22,7 @@ Result<ClientState*> ClientRegistry::find(std::int64_t client_id) const {
   const auto after = streams_.upper_bound({client_id, UINT64_MAX});
   if (after != streams_.begin() && std::prev(after)->first.first == client_id)
     return std::prev(after)->second;
+  if (ClientIds::is_of_stream(client_id)) return nullptr;
   const auto connection = ids_.local_connection(client_id);
   if (!connection) return std::unexpected(connection.error());
   const auto found = clients_.find(*connection);

@@ -90,7 +90,7 @@ bool CheckedConnection::may_fail(const Words& command, const Response& response)
   if (response.is_error("APPLIED"))
     return world_.profile.saved_reply_bytes < Profile().saved_reply_bytes;
   // The target of a new REDIRECT may be between two nodes.
-  if (text.contains("belongs to another node") && command[0] == "CLIENT")
+  if (text.contains("redirect to does not exist") && command[0] == "CLIENT")
     return has_moved && now() - end_->replier_attached_at() < kNoticeTime;
   // After a move, a KV.WATCH must begin at the next write of its connection.
   if (response.is_error("COMPACTED")) return has_moved;

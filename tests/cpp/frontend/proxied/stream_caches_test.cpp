@@ -90,6 +90,7 @@ TEST_F(StreamCaches, ClientIdSurvivesAMoveAndNamesOnlyItsStream) {
   EXPECT_EQ(call("CLIENT UNBLOCK " + id), "1");
   EXPECT_EQ(call("CLIENT KILL ID " + id), "1");
   EXPECT_FALSE(user.socket->is_open);
+  EXPECT_EQ(call("CLIENT UNBLOCK " + id), "0");
 }
 
 TEST_F(StreamCaches, WatchContinuesAtItsRevisionInItsDatabase) {

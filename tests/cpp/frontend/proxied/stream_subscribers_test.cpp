@@ -94,6 +94,49 @@ TEST_F(StreamSubscribers, FrameHasAllMessagesOfAnEntryOrNone) {
   EXPECT_EQ(frame.place.listening.value().cursor, state.applied());
 }
 
+TEST_F(StreamSubscribers, LongBacklogArrivesInShortFramesWithExactCursors) {
+  Proxied& user = open("SUBSCRIBE c");
+  cut(user);
+  const Index before = state.applied();
+  for (int i = 0; i < 100; ++i) publish("c", Bytes(1000, 'm'));
+  ++epoch;
+  attach(user);
+  run();
+  std::uint64_t bytes = 0;
+  wire::StreamFrame frame;
+  for (BytesView rest = user.socket->received; !rest.empty();
+       rest.remove_prefix(frame.output_bytes)) {
+    rest.remove_prefix(decode_stream_frame(rest, frame).value());
+    EXPECT_LT(frame.output_bytes, 20'000U);
+    bytes += frame.output_bytes;
+    const std::uint64_t entries = frame.place.listening.value().cursor.value() - before.value();
+    EXPECT_EQ(bytes, 1033 * std::min<std::uint64_t>(entries, 100));
+  }
+  EXPECT_EQ(bytes, 103'300U);
+}
+
+TEST_F(StreamSubscribers, IdleOneKeepsUpWithABurstOnOtherChannels) {
+  Proxied& user = open("SUBSCRIBE c");
+  for (int i = 0; i < 12; ++i) {
+    publish("other", Bytes(options.budget().message_history_bytes / 8, 'm'));
+    advance(std::chrono::milliseconds(30));
+  }
+  EXPECT_EQ(replies(user), "");
+  cut(user);
+  publish("c", "1");
+  EXPECT_EQ(resume(user), "[message c 1]");
+}
+
+TEST_F(StreamSubscribers, ListenAgainAfterAMoveWithinATransactionToANodeWithoutReplies) {
+  Proxied& user = open("HELLO 3; SUBSCRIBE c; MULTI");
+  cut(user);
+  call("SET k v");
+  forget_replies();
+  resume(user);
+  call("PUBLISH c 1");
+  EXPECT_EQ(call(user, "DISCARD"), "[message c 1] OK");
+}
+
 TEST_F(StreamSubscribers, ChangeInDoubtTakesEffectBeforeTheNextWrite) {
   Proxied& user = open("HELLO 3");
   call("PUBLISH c earlier");
@@ -167,7 +210,8 @@ TEST_F(StreamSubscribers, IdleOneResumesOnANodeThatHasRestartedSinceItsLastMessa
 }
 
 TEST_F(StreamSubscribers, GetNoMessageFromBeforeTheirPermission) {
-  for (const char* const change : {"ACL SETUSER ann &other", "ACL DELUSER ann"}) {
+  for (const char* const change :
+       {"ACL SETUSER ann &other", "ACL DELUSER ann", "ACL SETUSER ann off"}) {
     call("ACL SETUSER ann reset on >pw +@all &c");
     Proxied& user = open("AUTH ann pw; SUBSCRIBE c");
     cut(user);
