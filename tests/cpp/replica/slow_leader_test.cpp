@@ -24,8 +24,8 @@ class SlowLeader : public testing::Test, public ReplicaCluster {
   }
 
   // The node runs for a twentieth of the time. `added` is its load in each period of 100 ms.
-  void throttle(std::uint64_t id, int seconds, Load added = {}, int stopped_ms = 95) {
-    for (int ms = 0; ms < 1000 * seconds; ms += stopped_ms + 5) {
+  void throttle(std::uint64_t id, int time_s, Load added = {}, int stopped_ms = 95) {
+    for (int ms = 0; ms < 1000 * time_s; ms += stopped_ms + 5) {
       pause(id);
       run_ms(stopped_ms);
       load = {load.processor_us + added.processor_us, load.peer_bytes + added.peer_bytes};
