@@ -262,10 +262,12 @@ tests:
         values: 0 1 1
       - series: kvcluster_warning{job="kvcluster", instance="b", name="node_slow"}
         values: 0 0 1
+      - series: kvcluster_proxy_node_slow{job="kvcluster-proxy", instance="p", node="c"}
+        values: 0 1 1
     promql_expr_test:
       - expr: sum by (instance) (ALERTS{alertname="KvclusterNodeSlow", alertstate="firing"})
         eval_time: 2m
-        exp_samples: [{labels: '{instance="a"}', value: 1}]
+        exp_samples: [{labels: '{instance="a"}', value: 1}, {labels: '{instance="p"}', value: 1}]
 
   - name: an import has an hour to finish
     interval: 1m

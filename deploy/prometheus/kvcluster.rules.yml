@@ -228,16 +228,21 @@ groups:
             The mean WAL sync takes {{ $value | humanizeDuration }} on {{ $labels.instance }}.
           description: Use a faster or dedicated disk. Every write waits for a sync on a majority.
       - alert: KvclusterNodeSlow
-        expr: kvcluster_warning{job="kvcluster", name="node_slow"} == 1
+        expr: >-
+          kvcluster_warning{job="kvcluster", name="node_slow"} == 1
+          or kvcluster_proxy_node_slow{job="kvcluster-proxy"} == 1
         for: 1m
         labels:
           severity: warning
         annotations:
-          summary: A majority of the voters finds {{ $labels.instance }} much slower than the others.
+          summary: >-
+            {{ if $labels.node }}The proxy {{ $labels.instance }} finds {{ $labels.node }}
+            {{- else }}A majority of the voters finds {{ $labels.instance }}{{ end }} much slower
+            than the other nodes.
           description: >-
-            A slow leader transfers leadership, and the proxies leave a slow node. Run `kvcluster
-            status` to see who has noticed it and what was done. Look for packet loss, a CPU limit
-            or swapping on that host.
+            A slow leader transfers leadership, and the proxies leave a slow node. `kvcluster
+            status` and the proxy's page show what was done. Look for packet loss, a CPU limit or
+            swapping on that host.
       - alert: KvclusterSlowRequests
         expr: kvcluster_warning{job="kvcluster", name="slow_requests"} == 1
         for: 1m
