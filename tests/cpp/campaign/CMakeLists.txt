@@ -34,7 +34,7 @@ foreach(mutant IN ITEMS
         MissingRepliesTrusted StateAheadOfReplies WatchRenewedByMove ResumedPopUnconfirmed
         ReturnedPopReplied LateSavedReply HungUpStreamResumed PartialFramePassed
         HistorySkipped SubscriptionNotJournaled SubscribeAfterOwnWrite CacheKeptAtMove
-        CacheKeptAfterReplies WatchRestartsAtMove ClientIdChangesAtMove
+        CacheKeptAfterReplies WatchRestartsAtMove ClientIdChangesAtMove CursorAheadOfMessages
         FailedRequestKeepsPops)
   add_test(NAME Mutants.SimulatorFinds${mutant}
            COMMAND kv_sim_mutants --first 1 --seeds 100 --seconds 60 --jobs 2 ${mutant})

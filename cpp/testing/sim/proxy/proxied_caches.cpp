@@ -145,7 +145,9 @@ class CachingClient final : public CacheConnection {
     const CheckedConnection& connection = context_.connection;
     const auto value = std::exchange(own_value_, std::nullopt);
     Host* const host = connection.replier();
-    if (value && is_receiver() && host != nullptr && !connection.has_exceeded_memory() &&
+    // Only whole frames keep a reply and its invalidation together.
+    const bool has_frames = connection.end().is_stream() && !connection.has_exceeded_memory();
+    if (value && is_receiver() && host != nullptr && has_frames &&
         !may_delay_invalidation(context_.world, *host, connection.replier_asked_at()))
       check_at_least(*value, "its own write");
   }
