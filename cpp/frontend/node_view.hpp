@@ -103,6 +103,10 @@ class NodeView {
   virtual ~NodeView() = default;
 
   [[nodiscard]] virtual const settings::NodeOptions& options() const = 0;
+  // The simulator lowers this share of the memory alone.
+  [[nodiscard]] virtual std::size_t message_history_bytes() const {
+    return options().budget().message_history_bytes;
+  }
   [[nodiscard]] virtual node::Phase phase() const = 0;
   [[nodiscard]] virtual NodeStatus status() const = 0;
   [[nodiscard]] virtual NodeActivity activity() const = 0;

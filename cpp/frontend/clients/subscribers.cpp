@@ -44,7 +44,7 @@ void Subscribers::publish(const node::AppliedEvents& events) {
   const std::ranges::subrange messages(std::ranges::find_if_not(events.messages, is_known),
                                        events.messages.end());
   const Instant now = messages.empty() ? Instant{} : view_.now();
-  const std::size_t max_bytes = view_.options().budget().message_history_bytes;
+  const std::size_t max_bytes = view_.message_history_bytes();
   history_.is_being_sent = true;
   for (auto next = messages.begin(); next != messages.end(); ++next) {
     // An idle stream gets a new cursor at the latest when a quarter of the history is new.
@@ -65,7 +65,7 @@ void Subscribers::publish(const node::AppliedEvents& events) {
 
 void Subscribers::poll(Instant now) {
   if (!listeners_.due_streams.empty()) send_history();
-  history_.trim(now, view_.options().budget().message_history_bytes);
+  history_.trim(now, view_.message_history_bytes());
   if (now < next_renewal_) return;
   next_renewal_ = now + kCursorInterval;
   for (const auto& [id, client] : registry_.all()) {

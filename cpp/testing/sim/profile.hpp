@@ -122,6 +122,7 @@ struct Profile {
   bool proxy = false;    // clients behind a proxy (proxy/)
   std::size_t saved_reply_bytes = 16U << 20U;
   std::size_t old_version_bytes = 32U << 20U;
+  std::size_t message_history_bytes = 16U << 20U;
   std::uint32_t proxy_link_fault_permille = 0;  // of its reads and writes
   std::size_t proxy_held_bytes = 64U << 20U;
   bool cache_reads = false;           // with `eviction`, checks which keys are evicted first

@@ -65,6 +65,8 @@ bool CheckedConnection::is_unprotected() const {
 
 bool CheckedConnection::lacks_history() const {
   if (is_in_flight_ && world_.profile.saved_reply_bytes < Profile().saved_reply_bytes) return true;
+  if (has_subscribed_ && world_.profile.message_history_bytes < Profile().message_history_bytes)
+    return true;
   if (has_subscribed_ && service_.committed_at(now() - kMaxHistoryAge) > reached_) return true;
   return (is_in_flight_ || has_subscribed_) && service_.has_any_node_forgotten(reached_) &&
          !service_.does_steady_node_remember(reached_);

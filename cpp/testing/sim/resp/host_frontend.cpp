@@ -40,6 +40,10 @@ HostFrontend::HostFrontend(Host& host, settings::NodeOptions options)
   clients_.on_stop_accepting = [this] { is_accepting_ = false; };
 }
 
+std::size_t HostFrontend::message_history_bytes() const {
+  return host_.world_.profile.message_history_bytes;
+}
+
 std::vector<replica::Outgoing> HostFrontend::poll() {
   World& world = host_.world_;
   observe_availability(world.scheduler.now());

@@ -60,6 +60,7 @@ class HostFrontend final : frontend::LocalNode {
   [[nodiscard]] WallMillis wall() const override;
   [[nodiscard]] Bytes random_bytes(std::size_t count) override;
   [[nodiscard]] const settings::NodeOptions& options() const override { return options_; }
+  [[nodiscard]] std::size_t message_history_bytes() const override;
   void change_options(const settings::NodeOptions& options) override { options_ = options; }
   [[nodiscard]] frontend::ProcessUsage process_usage() const override { return {}; }
   [[nodiscard]] Duration processor_time() const override;
