@@ -147,7 +147,6 @@ class _Trial:
         self._connections: set[tuple[str, str]] = set()
         if setup == "proxy":
             self._proxy, self._hosts = Balancer(stack, self.store), [Balancer.HOST]
-            self.node = self._proxy.current_node()
         elif setup.startswith("haproxy"):
             self._proxy, self._hosts = redis_proxy.RedisProxy(stack, self.store), [Balancer.HOST]
         elif setup == "direct":
@@ -171,9 +170,7 @@ class _Trial:
             if failed := [name for name, each in self._clients.items() if each.has_exited]:
                 raise HarnessError(f"{', '.join(failed)} did not start")
             _run_for(_SETTLE_SECONDS)
-            self._lead()
-            if self._proxy and self._proxy.current_node() != self.node:
-                raise HarnessError("the proxy moved the clients before the fault")
+            wait_for(self._lead, "the clients' node to lead")
             self._select(self.store.hosts)
             self._connections = open_connections(self._clients)
             start = time.monotonic()
@@ -229,9 +226,13 @@ class _Trial:
 
         return list(map(int, wait_for(read, key)[0]))
 
-    def _lead(self) -> None:
+    def _lead(self) -> bool:
+        """Makes the clients' node the leader. Returns false if the proxy has left it meanwhile."""
+        if self._setup == "proxy" and self._proxy:  # On a busy machine, it can leave a slow node.
+            self.node = self._proxy.current_node()
         if isinstance(self.store, ClusterStore):
             self.store.make_primary(self.node)
+        return not self._proxy or self._proxy.current_node() == self.node
 
     def _select(self, nodes: Iterable[int]) -> None:
         if self._service is not None:
