@@ -183,6 +183,7 @@ void randomize_proxy(Random random, Profile& profile) {
   if (random.chance(1, 8)) profile.proxy_held_bytes = 400;
   profile.proxy_link_fault_permille = pick<std::uint32_t>(random, {0, 2, 8});
   if (random.chance(1, 4)) profile.old_version_bytes = pick<std::size_t>(random, {0, 4000});
+  if (random.chance(1, 6)) profile.message_history_bytes = 500;  // about three messages
 }
 
 void randomize_initial_state(Random random, Profile& profile) {
