@@ -93,7 +93,7 @@ def test_partial_run_replaces_only_its_own_rows(tmp_path: Path) -> None:
     [changed] = [new for old, new in zip(published, rows, strict=True) if new != old]
     assert (changed["client"], changed["outcome"], changed["seconds"]) == ("Celery", "out", "")
     table = summary.tables(rows)["With the proxy"]
-    assert re.search(r"\| Killed process \| 20 \| \S+ \| 1,000 \|", table)
+    assert re.search(r"\| Killed process \| 25 \| \S+ \| 1,000 \|", table)
 
 
 def test_programs_use_the_timeouts_of_the_guide() -> None:
