@@ -119,9 +119,13 @@ Task ProxiedWorkloads::consume(RespClient& client, Bytes queue) {
 
 Task ProxiedWorkloads::take_locks(RespClient& client) {
   constexpr milliseconds kTtl(1500);
+  const SimulatedProxy* proxy = nullptr;
   for (std::shared_ptr<SimulatedProxy::Connection> connection;;) {
     co_await client.sleep(pause_(client.random(), std::chrono::seconds(2)));
-    if (!client.is_open()) connection = connect(client);
+    if (!client.is_open()) {
+      connection = connect(client);
+      proxy = &proxies_.back();
+    }
     const Bytes key = unique_value();
     client.send("SET", key, "holder", "NX", "PX", kTtl.count());
     Response response;
@@ -136,6 +140,8 @@ Task ProxiedWorkloads::take_locks(RespClient& client) {
     }
     if (!response.reply) client.disconnect();
     if (response.is_nil()) client.report(Check::kProxy, "SET NX found its own key");
+    // A stopping proxy holds the last reply, which may therefore come from before the move.
+    if (proxy->decisions().is_stopping()) continue;
     // The cluster time may stand still during an election, so only an expired key is certain.
     const Host* const host = newest_host();
     if (response.ok() && connection->replier_attached_at() - kTtl > created_by && host != nullptr &&
