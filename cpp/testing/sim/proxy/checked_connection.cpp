@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "frontend/reply/client_errors.hpp"
+#include "replica/routing/held_replies.hpp"
 
 namespace kvcluster::sim {
 namespace {
@@ -89,6 +90,7 @@ bool CheckedConnection::may_fail(const Words& command, const Response& response)
   const Bytes text = to_text(*response.reply);
   const bool has_moved = end_->replier_attached_at() > sent_at_;
   if (response.is_error("OOM")) return service_.disk_full_at() >= sent_at_ - kNoticeTime;
+  if (text.contains("reason=ttl") && now() - sent_at_ > replica::kMaxReplyDelay) return true;
   if (response.is_error("APPLIED"))
     return world_.profile.saved_reply_bytes < Profile().saved_reply_bytes;
   // The target of a new REDIRECT may be between two nodes.

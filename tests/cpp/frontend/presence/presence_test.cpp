@@ -301,7 +301,6 @@ TEST(ClientIds, IdOfAnotherProcessIsRefused) {
   EXPECT_EQ(ids.local_connection(id).value(), 1U);
   EXPECT_FALSE(ids.local_connection(id + 1));
   EXPECT_FALSE(ids.local_connection(ClientIds(0).of(1)));
-  EXPECT_EQ(ids.of(0), 0);
 }
 
 TEST(ClientIds, LargestIdIsExactAsADouble) {

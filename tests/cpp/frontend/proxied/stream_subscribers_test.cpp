@@ -95,7 +95,7 @@ TEST_F(StreamSubscribers, FrameHasAllMessagesOfAnEntryOrNone) {
 }
 
 TEST_F(StreamSubscribers, LongBacklogArrivesInShortFramesWithExactCursors) {
-  Proxied& user = open("SUBSCRIBE c");
+  Proxied& user = open("SET k v; SUBSCRIBE c");
   cut(user);
   const Index before = state.applied();
   for (int i = 0; i < 100; ++i) publish("c", Bytes(1000, 'm'));
