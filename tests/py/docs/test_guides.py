@@ -113,7 +113,7 @@ def test_every_fault_is_documented(repository: Path) -> None:
 
 def test_proxy_uses_the_documented_ports(tmp_path: Path) -> None:
     require_user_namespaces()
-    _, *arguments = Guide("docs/guides/connecting.md").block("Proxy", 2).split()
+    _, *arguments = Guide("docs/guides/connecting.md").block("Proxy", 1).split()
     expected = ["listening on 127.0.0.1:6379", *(f"kv{n}.example.com:9001" for n in (1, 2, 3))]
     log = tmp_path / "log"
     private_network = *UNSHARE, "sh", "-c", 'ip link set lo up && exec "$@"', "sh"
