@@ -132,13 +132,14 @@ std::optional<Bytes> restore_stream_state(BytesView argument, ClientState& clien
     tracking.redirect_stream = in.varint();
     tracking.redirect = ClientIds::of_stream(client.stream.proxy, *tracking.redirect_stream);
   }
-  const Bytes event_classes((flags & kHasEventClasses) != 0 ? in.bytes() : BytesView());
+  Bytes event_classes((flags & kHasEventClasses) != 0 ? in.bytes() : BytesView());
   if (mutated(Mutant::kWatchRenewedByMove)) return event_classes;
   for (kv::Watched& watched : client.transaction.watched()) {
     watched.revision = in.varint() & ~kWatchedDatabaseBits;
     watched.field_expiry_ms = in.varint();
   }
-  return in.finished() ? std::optional(event_classes) : std::nullopt;
+  if (!in.finished()) return std::nullopt;
+  return event_classes;
 }
 
 Bytes encode_watches(const ClientState& client, KeyWatches& watches) {
