@@ -17,7 +17,7 @@ from tests.harness import HarnessError
 from tests.harness.commands import UNSHARE, python
 from tests.harness.jobs import libraries
 from tests.harness.jobs.applications import RECONNECT_SECONDS, Applications
-from tests.harness.jobs.balancer import Balancer
+from tests.harness.jobs.balancer import Balancer, SingleRedisBalancer
 from tests.harness.jobs.ledger import JOB_SECONDS, Tally
 from tests.harness.jobs.stores import (
     ClusterStore,
@@ -173,7 +173,8 @@ def _run_with_failures(trial: Trial, workload: Workload) -> dict[str, Tally]:
             applications = Applications(stack, store, libraries.LIBRARIES)
             fail = partial(_fail_primary, store, applications)
         else:
-            balancer = Balancer(stack, store)
+            balancer_type = SingleRedisBalancer if trial.scenario == RESTART else Balancer
+            balancer = balancer_type(stack, store)
             applications = Applications(stack, store, libraries.LIBRARIES, [Balancer.HOST])
             fail = partial(_fail_behind_balancer, store, applications, balancer)
         with applications.producing(workload.jobs_per_second):

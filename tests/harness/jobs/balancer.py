@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from contextlib import ExitStack, suppress
+from pathlib import Path
 
 import redis
 
@@ -10,13 +11,11 @@ from kvcluster.native.binaries import find_binary
 from tests.harness.commands import run
 from tests.harness.jobs.stores import PASSWORD, SENTINEL_PORT, Store, wait_for
 from tests.harness.processes import Process
+from tests.harness.servers import HAPROXY
 
 
 class Balancer:
-    """The proxy on the loopback address of a private network. `stack` owns the process.
-
-    Redis has no HTTP port, so the proxy never closes its connections.
-    """
+    """The proxy on the loopback address of a private network. `stack` owns the process."""
 
     HOST = "127.0.0.1"
 
@@ -41,3 +40,18 @@ class Balancer:
         nodes = ",".join(f"{host}:{SENTINEL_PORT}" for host in self._nodes)
         options = "--nodes", nodes, "--listen", f"{self.HOST}:{SENTINEL_PORT}"
         return [str(find_binary("kv_proxy")), *options, "--max-connections=256"]
+
+
+class SingleRedisBalancer(Balancer):
+    """HAProxy in front of one Redis server, which would not answer the probes of our proxy."""
+
+    def _command(self) -> list[str]:
+        [host] = self._nodes
+        config = Path("haproxy.cfg")
+        config.write_text(
+            "global\n maxconn 256\n"
+            f"listen redis\n mode tcp\n bind {self.HOST}:{SENTINEL_PORT}\n"
+            " retries 0\n timeout connect 1s\n timeout client 1h\n timeout server 1h\n"
+            f" server redis {host}:{SENTINEL_PORT}\n"
+        )
+        return [HAPROXY, "-db", "-f", str(config)]
