@@ -51,8 +51,11 @@ def _check_balancer_run(results: dict[str, Any], folder: Path) -> None:
         assert tallies.keys() == LIBRARIES.keys()
         assert all(each["acknowledged"] > 2 for each in tallies.values())
     # Shows that the fault hit the node to which the balancer sent the workers.
-    for name in "redis-restart-1", "kvcluster-kill-own-leader-1":
-        assert "Connection to broker lost" in (folder / name / "Celery/log.txt").read_text()
+    lost = "Connection to broker lost"
+    assert lost in (folder / "redis-restart-1/Celery/log.txt").read_text()
+    killed = folder / "kvcluster-kill-own-leader-1"
+    assert re.search(r"using node \S+ instead of", (killed / "log.txt").read_text())
+    assert lost not in (killed / "Celery/log.txt").read_text()
 
 
 def _check_sentinel_run(results: dict[str, Any], folder: Path) -> None:

@@ -39,7 +39,7 @@ HELP
 }
 
 bench_job_queues() {
-  ensure_packages "${bench_packages[@]}" nftables ruby-sidekiq
+  ensure_packages "${bench_packages[@]}" haproxy nftables ruby-sidekiq
   build_all bench
   use_venv
   python -m tests.campaigns.job_queues "$@" || fail "job queue benchmark"
