@@ -1,80 +1,19 @@
 """`kvcluster lab` end to end, in headless Chromium."""
 
-import json
-import os
 import re
-import signal
-import subprocess
-import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-import httpx2
 import pytest
 from playwright.sync_api import Browser, Locator, Page, expect
 
 from kvcluster import Client, NodeStatus, admin
 from kvcluster.testing.waiting import wait_until
-from tests.harness.commands import KVCLUSTER, capture
+from tests.py.support.lab import LabProcess, running_lab
 from tests.py.support.processes import HANG_SECONDS
-from tests.py.support.repository import ROOT
 
 CHECKSUMS_EQUAL = re.compile("^all 3 nodes have the same checksum at index")
-# Drawing the charts stalls the link proxy, which must not cause an election.
-PATIENT_COMMAND = """
-from unittest.mock import patch
-from kvcluster.cli import main
-from tests.py.support.clusters import PatientCluster
-with patch("kvcluster.learn.lab.serve.LocalCluster", PatientCluster):
-    main()
-"""
-
-
-class LabProcess:
-    """A running `kvcluster lab`."""
-
-    def __init__(self, directory: Path, *flags: str) -> None:
-        self.process = subprocess.Popen(
-            [sys.executable, "-c", PATIENT_COMMAND, "lab", *flags],
-            cwd=ROOT,
-            stdout=subprocess.PIPE,
-            stderr=subprocess.PIPE,
-            text=True,
-            env={**os.environ, "TMPDIR": str(directory)},
-        )
-        assert self.process.stdout is not None
-        line = self.process.stdout.readline()
-        if not line.startswith("lab: http://127.0.0.1:"):
-            self.process.kill()
-            pytest.fail(f"the lab failed to start: {line}{self.process.communicate()[1]}")
-        self.address = line.split()[1]
-
-    def nodes(self) -> list[int]:
-        """Returns the PIDs of the lab's nodes."""
-        children = f"/proc/{self.process.pid}/task"
-        pids = [
-            int(pid)
-            for task in Path(children).iterdir()
-            for pid in (task / "children").read_text().split()
-        ]
-        return [pid for pid in pids if b"kvstore" in Path(f"/proc/{pid}/cmdline").read_bytes()]
-
-    def interrupt(self) -> tuple[int, str]:
-        """Sends SIGINT and returns the exit code and the remaining output."""
-        self.process.send_signal(signal.SIGINT)
-        output, _ = self.process.communicate()
-        return self.process.returncode, output
-
-
-@contextmanager
-def running_lab(directory: Path, *flags: str) -> Iterator[LabProcess]:
-    started = LabProcess(directory, *flags)
-    try:
-        yield started
-    finally:
-        if started.process.poll() is None:
-            started.interrupt()
 
 
 @pytest.fixture
@@ -263,7 +202,7 @@ def test_members_change_during_each_fault(lab: LabProcess, own_page: Page) -> No
         click(page, f"Remove node {victim}")
         members.remove(victim)
         expect_members(page, *members)
-        assert len(lab.nodes()) == 3
+        assert len(lab.children("kvstore")) == 3
     expect(page.locator("#verdict")).to_have_text(CHECKSUMS_EQUAL)
 
 
@@ -398,40 +337,3 @@ def test_color_scheme_follows_the_system(page: Page) -> None:
         page.emulate_media(color_scheme=scheme)
         backgrounds.append(page.evaluate("getComputedStyle(document.body).backgroundColor"))
     assert backgrounds == ["rgb(243, 244, 247)", "rgb(20, 23, 28)"]
-
-
-def test_sigint_stops_the_server_and_the_nodes(lab: LabProcess, tmp_path: Path) -> None:
-    nodes = lab.nodes()
-    assert len(nodes) == 3
-    with httpx2.Client(timeout=HANG_SECONDS) as client:
-        with client.stream("GET", lab.address + "events") as events:
-            assert events.headers["content-type"].startswith("text/event-stream")
-            lines = events.iter_lines()
-            result = next(line for line in lines if line.startswith("data: "))
-            assert len(json.loads(result.removeprefix("data: "))["nodes"]) == 3
-            code, output = lab.interrupt()
-        assert (code, output) == (0, "stopped\n")
-        with pytest.raises(httpx2.ConnectError):
-            client.get(lab.address)
-    assert not any(Path(f"/proc/{pid}").exists() for pid in nodes)
-    assert list(tmp_path.iterdir()) == []
-
-
-def test_port_in_use_is_reported(shared_lab: LabProcess) -> None:
-    port = re.search(r":(\d+)/", shared_lab.address)
-    assert port is not None
-    result = capture(*KVCLUSTER, "lab", "--port", port[1])
-    assert result.returncode == 1
-    assert f"cannot listen on 127.0.0.1:{port[1]}: Address already in use" in result.stderr
-    assert "another --port" in result.stderr
-
-
-def test_cluster_startup_failure_is_reported(tmp_path: Path) -> None:
-    (tmp_path / "kvstore").symlink_to("/bin/false")
-    result = capture(
-        *KVCLUSTER,
-        "lab",
-        env={**os.environ, "KVCLUSTER_BIN_DIR": str(tmp_path)},
-    )
-    assert result.returncode == 1
-    assert re.search(r"node [123] failed with exit code 1", result.stderr)

@@ -9,8 +9,8 @@ import asyncio
 import json
 import secrets
 import time
-from collections.abc import AsyncIterator, Callable
-from contextlib import asynccontextmanager, closing
+from collections.abc import AsyncIterator
+from contextlib import aclosing, asynccontextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -74,20 +74,42 @@ class _AccessControl:
         return None if origin == f"http://{host}" else "cross-origin requests are not allowed"
 
 
-def create_app(
-    controller: Controller, token: str, port: int, stopping: Callable[[], bool] = lambda: False
-) -> Starlette:
-    """Builds the application, which runs the controller for its lifetime.
+@dataclass
+class _AnswerCancelled:
+    """Middleware that answers the requests which the server cancels when it stops.
 
-    Event streams end once `stopping` returns true, so that they do not delay the shutdown.
+    uvicorn would report each of them as an internal error.
     """
+
+    app: ASGIApp
+
+    async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        has_replied = False
+
+        async def reply(message: Message) -> None:
+            nonlocal has_replied
+            has_replied = True
+            await send(message)
+
+        try:
+            await self.app(scope, receive, reply)
+        except asyncio.CancelledError:
+            if has_replied or scope["type"] != "http":
+                raise
+            response = Response(status_code=204)  # The page keeps what it shows.
+            if scope["method"] == "POST":
+                response = JSONResponse({"error": "the lab has stopped: outcome unknown"}, 503)
+            await response(scope, receive, send)
+
+
+def create_app(controller: Controller, token: str, port: int) -> Starlette:
+    """Builds the application, which runs the controller for its lifetime."""
     chart_process = ChartProcess()
 
     @asynccontextmanager
     async def lifespan(_: Starlette) -> AsyncIterator[None]:
-        with closing(chart_process):
-            async with controller.running():
-                yield
+        async with aclosing(chart_process), controller.running():
+            yield
 
     async def charts(request: Request) -> Response:
         try:
@@ -95,8 +117,7 @@ def create_app(
         except ValueError:
             return JSONResponse({"error": "width must be a number of pixels"}, 400)
         current = controller.json()
-        svg = await asyncio.to_thread(
-            chart_process.draw,
+        svg = await chart_process.draw(
             history=current["load"]["history"],
             markers=current["markers"],
             width=min(max(width, _MIN_CHART_WIDTH), _MAX_CHART_WIDTH),
@@ -109,7 +130,7 @@ def create_app(
     async def updates() -> AsyncIterator[str]:
         yield "retry: 1000\n\n"
         sent, sent_at = "", 0.0
-        while not stopping():
+        while True:
             current = json.dumps(controller.json(), separators=(",", ":"))
             if current != sent or time.monotonic() - sent_at > _KEEP_ALIVE_SECONDS:
                 yield f"data: {current}\n\n"
@@ -143,6 +164,9 @@ def create_app(
     ]
     return Starlette(
         routes=[Mount(f"/{token}", routes=routes)],
-        middleware=[Middleware(_AccessControl, token=token, port=port)],
+        middleware=[
+            Middleware(_AccessControl, token=token, port=port),
+            Middleware(_AnswerCancelled),
+        ],
         lifespan=lifespan,
     )

@@ -4,12 +4,12 @@ A child process draws them. In the lab's own process, matplotlib would hold the 
 latencies that the charts show. The child reads one line of JSON per chart, and replies with one.
 """
 
+import asyncio
+import contextlib
 import json
 import math
 import re
-import subprocess
 import sys
-import threading
 from collections.abc import Sequence
 from typing import Any
 
@@ -20,33 +20,37 @@ from kvcluster.learn.lab.workload import HISTORY_SECONDS
 
 _POINTS_PER_INCH = 72  # The page shows one point of the SVG as one pixel.
 _HEIGHT = 290
+_MAX_CHART_BYTES = 16 * 1024 * 1024
 
 
 class ChartProcess:
-    """Runs `draw` in a child process, which starts on first use. Thread-safe."""
+    """Runs `draw` in a child process, which starts on first use."""
 
     def __init__(self) -> None:
-        self._lock = threading.Lock()
-        self._child: subprocess.Popen[bytes] | None = None
+        self._lock = asyncio.Lock()
+        self._child: asyncio.subprocess.Process | None = None
 
-    def draw(self, **arguments: Any) -> str:
-        with self._lock:
-            if self._child is None or self._child.poll() is not None:
-                self._child = subprocess.Popen(
-                    [sys.executable, "-P", "-c", f"import {__name__} as charts; charts.serve()"],
-                    stdin=subprocess.PIPE,
-                    stdout=subprocess.PIPE,
+    async def draw(self, **arguments: Any) -> str:
+        """Returns a chart. Only `aclose` may follow a cancelled call, whose reply is unread."""
+        async with self._lock:
+            if self._child is None or self._child.returncode is not None:
+                self._child = await asyncio.create_subprocess_exec(
+                    *(sys.executable, "-P", "-c", f"import {__name__} as charts; charts.serve()"),
+                    stdin=asyncio.subprocess.PIPE,
+                    stdout=asyncio.subprocess.PIPE,
+                    limit=_MAX_CHART_BYTES,
                     start_new_session=True,  # Ctrl-C must reach only the lab.
                 )
             assert self._child.stdin and self._child.stdout
             self._child.stdin.write(json.dumps(arguments).encode() + b"\n")
-            self._child.stdin.flush()
-            return str(json.loads(self._child.stdout.readline()))
+            return str(json.loads(await self._child.stdout.readline()))
 
-    def close(self) -> None:
-        with self._lock:
-            if self._child is not None:
-                self._child.communicate()
+    async def aclose(self) -> None:
+        """Ends the child without waiting for its chart."""
+        if self._child is not None:
+            with contextlib.suppress(ProcessLookupError):
+                self._child.kill()
+            await self._child.wait()
 
 
 def serve() -> None:

@@ -38,14 +38,12 @@ def serve(*, nodes: int, port: int, on_ready: Callable[[str], None]) -> None:
         contextlib.suppress(KeyboardInterrupt),
         LocalCluster(nodes) as cluster,
     ):
-        app = create_app(Controller(cluster), token, port, stopping=lambda: server.should_exit)
         config = uvicorn.Config(
-            app,
+            create_app(Controller(cluster), token, port),
             log_level="critical",
             lifespan="on",
-            timeout_graceful_shutdown=5,
+            timeout_graceful_shutdown=0,  # The data is deleted, so no request is worth a wait.
             server_header=False,
         )
-        server: uvicorn.Server = uvicorn.Server(config)
         on_ready(f"http://{HOST}:{port}/{token}/")
-        server.run(sockets=[listener])
+        uvicorn.Server(config).run(sockets=[listener])

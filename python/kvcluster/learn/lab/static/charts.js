@@ -13,7 +13,7 @@ export async function renderCharts(history, markers) {
   try {
     const response = await fetch(`charts?width=${charts.clientWidth}`);
     if (!response.ok) throw new Error(response.statusText);
-    charts.innerHTML = await response.text();
+    if (response.status === 200) charts.innerHTML = await response.text();
   } catch (error) {
     charts.textContent = `cannot load the charts: ${error.message}`;
   }
