@@ -1,13 +1,12 @@
 #include "net/frame_queue.hpp"
 
-#include <algorithm>
 #include <utility>
 
 #include "base/check.hpp"
 
 namespace kvcluster::net {
 
-bool FrameQueue::push(Bytes frame, std::size_t messages) {
+bool FrameQueue::push(wire::GatherBuffer frame, std::size_t messages) {
   if (!frames_.empty() && bytes_ + frame.size() > max_bytes_) return false;
   bytes_ += frame.size();
   messages_ += messages;
@@ -17,11 +16,10 @@ bool FrameQueue::push(Bytes frame, std::size_t messages) {
 
 const std::vector<asio::const_buffer>& FrameQueue::front() {
   gather_.clear();
-  std::size_t skip = front_sent_;
-  for (std::size_t i = 0; i < std::min(frames_.size(), kMaxGather); ++i) {
-    const Bytes& bytes = frames_[i].bytes;
-    gather_.emplace_back(bytes.data() + skip, bytes.size() - skip);
-    skip = 0;
+  for (std::size_t i = 0; i < frames_.size() && gather_.size() < kMaxGather; ++i) {
+    frames_[i].bytes.for_each_piece(i == 0 ? front_sent_ : 0, [this](BytesView piece) {
+      if (gather_.size() < kMaxGather) gather_.emplace_back(piece.data(), piece.size());
+    });
   }
   return gather_;
 }

@@ -8,7 +8,7 @@
 #include <span>
 #include <vector>
 
-#include "base/bytes.hpp"
+#include "wire/gather_buffer.hpp"
 
 namespace kvcluster::net {
 
@@ -18,7 +18,7 @@ class FrameQueue {
 
   // Returns false and discards the frame if it would exceed the limit. An empty queue accepts a
   // frame of any size.
-  [[nodiscard]] bool push(Bytes frame, std::size_t messages);
+  [[nodiscard]] bool push(wire::GatherBuffer frame, std::size_t messages);
 
   // Returns the buffers for the next writev(). They are valid until the queue is modified.
   [[nodiscard]] const std::vector<asio::const_buffer>& front();
@@ -38,7 +38,7 @@ class FrameQueue {
 
  private:
   struct Frame {
-    Bytes bytes;
+    wire::GatherBuffer bytes;
     std::size_t messages;
   };
   static constexpr std::size_t kMaxGather = 64;

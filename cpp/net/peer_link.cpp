@@ -420,7 +420,7 @@ void PeerLink::Impl::queue_batch() {
   const std::uint64_t begin = counters.bytes_sent + queue.bytes();
   if (builder.bytes() > kMaxRestartedBytes)
     large_frames.emplace_back(begin, begin + builder.bytes());
-  const bool pushed = queue.push(builder.finish(), messages);
+  const bool pushed = queue.push(builder.finish_in_pieces(), messages);
   KV_CHECK(pushed, "accepted batch does not fit in the queue");
 }
 

@@ -16,8 +16,8 @@ namespace {
 
 constexpr std::uint8_t kMessagesKind = 1;
 constexpr std::size_t kBodyOffset = kFrameHeaderBytes + 1;
-// Estimated size of a message without its payload.
-constexpr std::size_t kMessageOverheadBytes = 128;
+// Fits a few messages without payloads.
+constexpr std::size_t kInitialFrameCapacity = 256;
 
 std::uint32_t length_crc(std::uint32_t length) {
   char raw[sizeof(length)];
@@ -39,15 +39,15 @@ PeerFrameBuilder::AddResult PeerFrameBuilder::add(const replica::PeerMessage& me
   if (messages_ > 0 && frame_.size() + min_bytes > kFrameHeaderBytes + max_frame_bytes_) {
     return AddResult::kFull;
   }
-  if (frame_.empty()) {
-    frame_.resize(kFrameHeaderBytes);
-    frame_.push_back(static_cast<char>(kMessagesKind));
+  if (Bytes& start = frame_.copied(); start.empty()) {
+    start.reserve(kInitialFrameCapacity);
+    start.resize(kFrameHeaderBytes);
+    start.push_back(static_cast<char>(kMessagesKind));
   }
   const std::size_t old_size = frame_.size();
-  frame_.reserve(old_size + min_bytes + kMessageOverheadBytes);
   encode_message(message, frame_);
   if (frame_.size() > kFrameHeaderBytes + max_frame_bytes_) {
-    frame_.resize(old_size);
+    frame_.truncate(old_size);
     return messages_ == 0 ? AddResult::kTooLarge : AddResult::kFull;
   }
   ++messages_;
@@ -57,24 +57,31 @@ PeerFrameBuilder::AddResult PeerFrameBuilder::add(const replica::PeerMessage& me
 
 void PeerFrameBuilder::remove_last() {
   KV_CHECK(!empty() && last_message_offset_ < frame_.size(), "no message to remove");
-  frame_.resize(last_message_offset_);
+  frame_.truncate(last_message_offset_);
   --messages_;
 }
 
-Bytes PeerFrameBuilder::finish() {
+GatherBuffer PeerFrameBuilder::finish_in_pieces() {
   KV_CHECK(!empty(), "cannot finish an empty frame");
   const auto length = static_cast<std::uint32_t>(frame_.size() - kFrameHeaderBytes);
-  const std::array<std::uint32_t, 3> header = {
-      length, length_crc(length), frame_crc(length, BytesView(frame_).substr(kFrameHeaderBytes))};
+  std::uint32_t crc = length_crc(length);
+  frame_.for_each_piece(kFrameHeaderBytes, [&crc](BytesView piece) { crc = crc32c(piece, crc); });
+  const std::array<std::uint32_t, 3> header = {length, length_crc(length), crc};
   static_assert(sizeof(header) == kFrameHeaderBytes);
-  std::memcpy(frame_.data(), header.data(), sizeof(header));
+  std::memcpy(frame_.copied().data(), header.data(), sizeof(header));
   messages_ = 0;
   return std::exchange(frame_, {});
 }
 
+Bytes PeerFrameBuilder::finish() {
+  Bytes frame;
+  finish_in_pieces().for_each_piece(0, [&frame](BytesView piece) { frame += piece; });
+  return frame;
+}
+
 void PeerFrameBuilder::clear() {
   messages_ = 0;
-  frame_.clear();
+  frame_ = {};
 }
 
 Result<FrameHeader> decode_frame_header(BytesView header, std::size_t max_frame_bytes) {

@@ -18,6 +18,7 @@
 #include "base/bytes.hpp"
 #include "base/result.hpp"
 #include "replica/peer_message.hpp"
+#include "wire/gather_buffer.hpp"
 
 namespace kvcluster::wire {
 
@@ -47,6 +48,8 @@ class PeerFrameBuilder {
   [[nodiscard]] std::size_t messages() const { return messages_; }
   [[nodiscard]] std::size_t bytes() const { return frame_.size(); }
   // Returns the encoded frame and resets the builder. Requires: !empty().
+  [[nodiscard]] GatherBuffer finish_in_pieces();
+  // Like finish_in_pieces(), but copies the pieces into one string.
   [[nodiscard]] Bytes finish();
   void clear();
 
@@ -54,7 +57,7 @@ class PeerFrameBuilder {
   std::size_t max_frame_bytes_;
   std::size_t messages_ = 0;
   std::size_t last_message_offset_ = 0;
-  Bytes frame_;
+  GatherBuffer frame_;
 };
 
 struct FrameHeader {

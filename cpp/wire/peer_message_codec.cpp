@@ -15,12 +15,14 @@ namespace kvcluster::wire {
 namespace {
 
 constexpr std::size_t kEntryHeaderBytes = 1 + 8 + 8 + 4;  // kind, term, index, payload size
+constexpr std::size_t kSpareBytes =
+    128;  // so that a short message after entries does not move them
 constexpr std::uint64_t kMaxDurationUs = std::uint64_t{1} << 40U;  // about twelve days
 constexpr WallMillis kMaxMillis = WallMillis{1} << 53U;            // the year 287396
 
 class MessageWriter {
  public:
-  explicit MessageWriter(Bytes& out) : buffer_(out), out_(out) {}
+  explicit MessageWriter(GatherBuffer& out) : buffer_(out), out_(out.copied()) {}
 
   void operator()(const raft::Message& message) {
     std::visit(
@@ -47,7 +49,10 @@ class MessageWriter {
   void write(Duration duration) { out_.varint(static_cast<std::uint64_t>(duration.count())); }
   void write(replica::ForwardOutcome outcome) { out_.u8(std::to_underlying(outcome)); }
   void write(replica::PresenceRequest::Kind kind) { out_.u8(std::to_underlying(kind)); }
-  void write(const Slice& bytes) { out_.bytes(bytes.view()); }
+  void write(const Slice& bytes) {
+    out_.varint(bytes.size());
+    buffer_.append(bytes);
+  }
   void write(const Digest& digest) { out_.raw(digest.view()); }
   void write(const raft::Configuration& value) { write_nested(value); }
   void write(const replica::Genesis& value) { write_nested(value); }
@@ -67,14 +72,20 @@ class MessageWriter {
   }
   void write(const std::vector<raft::Entry>& entries) {
     out_.varint(entries.size());
+    std::size_t copied_bytes = out_.size() + kSpareBytes;
+    for (const auto& entry : entries) {
+      copied_bytes += kEntryHeaderBytes;
+      if (!GatherBuffer::shares(entry.payload)) copied_bytes += entry.payload.size();
+    }
+    buffer_.copied().reserve(copied_bytes);
     for (const raft::Entry& entry : entries) {
-      append_at_most(buffer_, kEntryHeaderBytes, [&](auto header) {
+      append_at_most(buffer_.copied(), kEntryHeaderBytes, [&](auto header) {
         header.u8(std::to_underlying(entry.kind));
         header.u64(entry.term.value());
         header.u64(entry.index.value());
         header.u32(static_cast<std::uint32_t>(entry.payload.size()));
       });
-      out_.raw(entry.payload.view());
+      buffer_.append(entry.payload);
     }
   }
   void write_nested(const auto& value) {
@@ -83,7 +94,7 @@ class MessageWriter {
     out_.bytes(encoded);
   }
 
-  Bytes& buffer_;
+  GatherBuffer& buffer_;
   Encoder out_;
 };
 
@@ -227,7 +238,7 @@ Result<replica::PeerMessage> decode_message(Decoder& in,
   return MessageReader(in, owner).read_message();
 }
 
-void encode_message(const replica::PeerMessage& message, Bytes& out) {
+void encode_message(const replica::PeerMessage& message, GatherBuffer& out) {
   std::visit(MessageWriter(out), message);
 }
 

@@ -9,10 +9,11 @@
 #include "base/codec.hpp"
 #include "base/result.hpp"
 #include "replica/peer_message.hpp"
+#include "wire/gather_buffer.hpp"
 
 namespace kvcluster::wire {
 
-void encode_message(const replica::PeerMessage& message, Bytes& out);
+void encode_message(const replica::PeerMessage& message, GatherBuffer& out);
 // Reads the next message from `in`, which must point into *owner. Payloads share `owner`.
 // Errors: kCorruption.
 [[nodiscard]] Result<replica::PeerMessage> decode_message(

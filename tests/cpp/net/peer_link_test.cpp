@@ -67,6 +67,19 @@ TEST_F(PeerLinkTest, DeliversLargeMessage) {
   EXPECT_TRUE(node2.received[0] == PeerMessage(large));
 }
 
+TEST_F(PeerLinkTest, DeliversFrameWithMorePiecesThanOneWriteTakes) {
+  connect_nodes();
+  std::vector<PeerMessage> sent;
+  for (char fill = 0; fill < 100; ++fill) {
+    sent.emplace_back(
+        replica::Forward{1, Slice::of(Bytes(wire::GatherBuffer::kMinSharedBytes, fill))});
+    ASSERT_TRUE(node1.link->send(sent.back()));
+  }
+  ASSERT_TRUE(loop.run_until([&] { return node2.received.size() == sent.size(); }));
+  EXPECT_TRUE(node2.received == sent);
+  EXPECT_EQ(node2.frames, 1);
+}
+
 TEST_F(PeerLinkTest, DropsOversizedMessageAndStaysUp) {
   connect_nodes();
   EXPECT_FALSE(

@@ -88,6 +88,27 @@ TEST(PeerFrame, BatchRoundTrip) {
   }
 }
 
+TEST(PeerFrame, LargePayloadsAreNotCopiedIntoFrame) {
+  const Bytes large(GatherBuffer::kMinSharedBytes, 'v');
+  const std::vector<PeerMessage> messages = {
+      append({entry(5, 8, large), entry(5, 9), entry(5, 10, large + "w")}, {Term(5), Index(7)}),
+      replica::Forward{1, Slice::copy_of(large)}};
+  PeerFrameBuilder builder;
+  for (const PeerMessage& message : messages) {
+    ASSERT_EQ(builder.add(message), Added::kAdded);
+    ASSERT_EQ(builder.add(message), Added::kAdded);
+    builder.remove_last();
+  }
+  GatherBuffer frame = builder.finish_in_pieces();
+  EXPECT_EQ(frame.size() - frame.copied().size(), 3 * large.size() + 1);
+  EXPECT_LT(frame.copied().capacity(), large.size());
+  Bytes sent;
+  frame.for_each_piece(0, [&sent](BytesView piece) { sent += piece; });
+  const auto decoded = decode(sent);
+  ASSERT_TRUE(decoded);
+  EXPECT_TRUE(*decoded == messages);
+}
+
 TEST(PeerFrame, PayloadsShareReceiveBuffer) {
   const Bytes frame = build_frame({append({entry(5, 8, "payload")}, {Term(5), Index(7)})});
   const auto content = std::make_shared<const Bytes>(frame.substr(kFrameHeaderBytes));
