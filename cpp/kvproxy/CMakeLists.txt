@@ -1,5 +1,5 @@
 kv_layer(kvproxy
-  SOURCES client_source.cpp log_line.cpp node_address.cpp node_link.cpp node_tls.cpp
+  SOURCES client_source.cpp heap.cpp log_line.cpp node_address.cpp node_link.cpp node_tls.cpp
           proxy_options.cpp proxy_server.cpp proxy_tls.cpp readyz_check.cpp relay.cpp
           relay_side.cpp
   DEPENDS proxy net base Threads::Threads

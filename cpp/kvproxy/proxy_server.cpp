@@ -175,6 +175,7 @@ void ProxyServer::tick() {
   const bool is_unused = relays_.empty() && now - last_close_at_ >= kLingerIdleTime;
   if (lingers_until_ && (is_unused || now >= *lingers_until_)) stop();
   remove_closed_relays();
+  heap_.tick(now);
   accept();
   tick_timer_.expires_after(kProbeInterval);
   tick_timer_.async_wait([this](const std::error_code&) { tick(); });

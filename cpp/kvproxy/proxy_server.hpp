@@ -15,6 +15,7 @@
 #include <vector>
 
 #include "base/result.hpp"
+#include "kvproxy/heap.hpp"
 #include "kvproxy/log_line.hpp"
 #include "kvproxy/node_address.hpp"
 #include "kvproxy/proxy_options.hpp"
@@ -76,6 +77,7 @@ class ProxyServer final : private proxy::Ports, private proxy::Prober::Ports {
   std::shared_ptr<proxy::ProbedLink> dial(const proxy::Route& route) override;
   void on_result(const proxy::Route& route, const proxy::CheckResult& result) override;
 
+  Heap heap_;
   ProxyOptions options_;
   ProxyTls& tls_;
   net::FlushQueue flush_queue_;  // outlives the handlers in io_

@@ -15,6 +15,8 @@ namespace {
 constexpr std::size_t kMaxIdleInputBytes = 1024;
 // The longest refusal, that of protected mode, has under a kilobyte.
 constexpr std::size_t kMaxRefusalBytes = 4096;
+// A node announces only output that it holds. This bound guards against a malformed size.
+constexpr std::size_t kMaxReservedOutputBytes = std::size_t{64} << 20U;
 
 }  // namespace
 
@@ -100,6 +102,8 @@ Result<wire::FrameKind> Stream::receive(BytesView& bytes, Progress& progress, In
     }
     if (frame_->kind != wire::FrameKind::kOutput) return std::exchange(frame_, std::nullopt)->kind;
     const BytesView part = bytes.substr(0, frame_->output_bytes);
+    if (part.size() < frame_->output_bytes && held_output_.empty() && !is_frame_released_)
+      held_output_.reserve(std::min<std::size_t>(frame_->output_bytes, kMaxReservedOutputBytes));
     bytes.remove_prefix(part.size());
     frame_->output_bytes -= part.size();
     if (frame_->output_bytes > 0) {
@@ -144,6 +148,7 @@ void Stream::release(Bytes& output) {
   input_begin_ = input_end();
   Bytes().swap(input_);
   is_frame_released_ |= !held_output_.empty();
+  if (output.empty()) output.swap(held_output_);
   output += held_output_;
   Bytes().swap(held_output_);
 }

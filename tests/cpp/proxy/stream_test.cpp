@@ -43,6 +43,23 @@ TEST_F(StreamTest, PassesOnOnlyWholeFramesWhereverTheyAreSplit) {
   }
 }
 
+TEST_F(StreamTest, LargeReplyIsCollectedInABufferOfItsSize) {
+  const Bytes reply(1'100'000, 'r');
+  const Bytes frame = frame_bytes({.place = answered_to(3)}, reply);
+  constexpr std::size_t kReadBytes = 64U << 10U;
+  for (std::size_t offset = 0; offset < frame.size(); offset += kReadBytes)
+    ASSERT_TRUE(receive(BytesView(frame).substr(offset, kReadBytes)));
+  EXPECT_TRUE(progress.output == reply);
+  EXPECT_LT(progress.output.capacity(), reply.size() + kReadBytes);
+}
+
+TEST_F(StreamTest, HoldsOnlyTheReceivedPartOfAnAbsurdlyLargeFrame) {
+  Bytes bytes;
+  wire::encode(wire::StreamFrame{.output_bytes = UINT64_MAX, .place = answered_to(3)}, bytes);
+  ASSERT_TRUE(receive(bytes + "part"));
+  EXPECT_EQ(stream.incomplete_output_bytes(), 4U);
+}
+
 TEST_F(StreamTest, ResumesWithItsLastStateAndItsOpenTransaction) {
   receive(frame_bytes({.place = answered_to(3), .state = "state"}));
   receive(frame_bytes({.place = {3, 6, Index{}}}));
