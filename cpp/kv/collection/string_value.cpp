@@ -38,6 +38,14 @@ BytesView clamped_substr(BytesView bytes, std::size_t offset, std::size_t count)
   return bytes.substr(std::min(offset, bytes.size()), count);
 }
 
+// Moves `pos` to the chunk with `key`, and returns its stored bytes. The next entry of the same
+// leaf needs no search.
+BytesView advance_to_chunk(const Sequence& chunks, BytesView key, Sequence::Position& pos) {
+  const bool is_next = pos.found && ++pos.index < pos.leaf.size() && pos.leaf.key(pos.index) == key;
+  if (!is_next) pos = chunks.locate(key);
+  return chunks.load(pos).value;
+}
+
 Bytes encode_chunks(std::size_t size, const MutableSequence& chunks) {
   Bytes value = encode(ChunkedString{.size = size});
   chunks.encode(value);
@@ -84,12 +92,13 @@ void StringValue::visit(std::size_t offset, std::size_t count, Visitor visitor) 
     return;
   }
   const Sequence chunks(keyspace_, stored_);
+  Sequence::Position pos;
   for (const std::size_t end = offset + std::min(count, size_ - offset); offset < end;) {
     const std::size_t start = offset % kStringChunkBytes;
     const std::size_t length = std::min(kStringChunkBytes - start, end - offset);
     keyspace_.meter().tick_bytes(length);  // a hole needs no table access
-    const Sequence::Position pos = chunks.find(chunk_key(offset));
-    const BytesView piece = clamped_substr(pos.item.value, start, length);
+    const BytesView chunk = advance_to_chunk(chunks, chunk_key(offset), pos);
+    const BytesView piece = clamped_substr(chunk, start, length);
     if (!visitor(piece) || !visitor(zero_bytes(length - piece.size()))) return;
     offset += length;
   }
