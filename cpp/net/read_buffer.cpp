@@ -47,7 +47,7 @@ void ReadBuffer::consume(std::size_t size) {
 void ReadBuffer::assign(BytesView bytes) {
   begin_ = end_ = 0;
   if (capacity_ < bytes.size()) reallocate(std::max(bytes.size(), kInitialCapacity));
-  std::ranges::copy(bytes, memory_.get());
+  bytes.copy(memory_.get(), bytes.size());
   end_ = bytes.size();
 }
 

@@ -235,10 +235,13 @@ void ProxyLink::on_output() {
 }
 
 void ProxyLink::on_drained() {
-  const Bytes batch = take_batch();
+  Bytes batch = take_batch();
   if (!socket_) return;
-  socket_->output().tail() += batch;
-  if (!batch.empty()) socket_->schedule_flush();
+  if (!batch.empty()) {
+    Bytes& tail = socket_->output().tail();
+    tail.empty() ? tail.swap(batch) : void(tail += batch);
+    socket_->schedule_flush();
+  }
   if (std::exchange(is_paused_, false)) socket_->set_flow(Flow::kBuffering);
 }
 
