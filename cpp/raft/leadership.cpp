@@ -63,6 +63,9 @@ void Core::Impl::tick_leader() {
   bool stalled = disk_stalled();
   if (mutated(Mutant::kDiskHangKeepsLead)) stalled = false;
   if (stalled) {
+    // The followers would otherwise wait for their election timeout.
+    if (const NodeId successor = best_transfer_target(); successor != kNoNode)
+      send_now(successor, TimeoutNow{});
     become_follower(term, kNoNode, "local disk stalled");
     return;
   }

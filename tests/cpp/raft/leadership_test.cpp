@@ -90,6 +90,18 @@ TEST(RaftLeadership, StepsDownOnDiskStall) {
   EXPECT_TRUE(cluster.is_live());
 }
 
+TEST(RaftLeadership, DiskStallCostsNoElectionTimeout) {
+  Cluster cluster({});
+  cluster.elect(1);
+  cluster.hold_writes(1);
+  cluster.propose(1, "a");
+  for (int step = 0; step < 400; ++step) {
+    cluster.advance(10ms);
+    ASSERT_NE(cluster.leader(), 0U) << step;
+  }
+  EXPECT_NE(cluster.leader(), 1U);
+}
+
 TEST(RaftLeadership, PauseOfTheProcessIsNoDiskStall) {
   Cluster cluster({.voters = 1});
   cluster.elect(1);
