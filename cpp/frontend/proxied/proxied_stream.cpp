@@ -143,7 +143,8 @@ void ProxiedStream::on_outage() {
 }
 
 void ProxiedStream::send_frame() {
-  if (!framer_.has_ended()) recorder_.update_header();
+  if (!framer_.has_ended())
+    recorder_.update_header(!resumption_ || resumption_->has_restored_state());
   wire::StreamFrame& header = framer_.header();
   header.is_waiting = recorder_.is_blocked() || (resumption_ && resumption_->is_waiting());
   header.place.since = is_decided() ? recorder_.since() : Index{};

@@ -49,6 +49,7 @@ class Resumption {
   [[nodiscard]] bool is_state_complete() const { return phase_ != Phase::kRestoring; }
   // Returns true while the stream waits for its fence, or for the confirmation of its pops.
   [[nodiscard]] bool is_waiting() const { return is_waiting_; }
+  [[nodiscard]] bool has_restored_state() const { return phase_ != Phase::kRestoring; }
   // The writes of earlier nodes may lie anywhere in the log until this position is answered.
   [[nodiscard]] std::uint64_t undecided_until() const { return undecided_until_; }
   [[nodiscard]] bool is_done() const {

@@ -31,12 +31,13 @@ void StateRecorder::begin_command() {
   if (!client_.transaction.active()) transaction_begin_ = span_.begin();
   ends_a_mode_ = client_.transaction.active() || client_.reply_mode != ReplyMode::kOn;
   understood_kv_errors_ = client_.understands_kv_errors;
+  as_target_ = invalidation_as_target(client_);
 }
 
 void StateRecorder::end_command(CommandKind kind, Args args, bool has_failed) {
   const bool is_open = client_.transaction.active();
   unanswered_.push_back({context_.queue.next_number(), is_open ? transaction_begin_ : span_.end(),
-                         span_.end(), applied(), client_.transaction.failed()});
+                         span_.end(), applied(), client_.transaction.failed(), as_target_});
   const bool is_local = ends_a_mode_ || kind > CommandKind::kData;
   if (is_local && header_.is_login_outdated) login_rules_ = 0;
   is_state_outdated_ = !is_open && (is_local || has_failed ||
@@ -111,6 +112,19 @@ void StateRecorder::answer(Command& command) {
   place.listening->invalidation = *change.invalidation;
 }
 
+// A cache may be filled as soon as its target has been named. The proxy must therefore learn of it
+// at once, even if the target is resuming or waits for a reply.
+void StateRecorder::report_redirect_target() {
+  if (client_.stream.redirectors == StreamTraits::Redirectors::kNone) return;
+  wire::StreamPlace& place = header_.place;
+  place.ends_at_move |= is_tied_to_node(client_, context_.parts.listeners);
+  if (!client_.stream.moves_listeners) return;
+  may_listen_ = true;
+  if (!place.listening) place.listening.emplace();
+  place.listening->invalidation =
+      unanswered_.empty() ? invalidation_as_target(client_) : unanswered_.front().as_target;
+}
+
 // Until the input begins, the header keeps what the previous node has reported.
 void StateRecorder::update_listening() {
   if (span_.origin() == Origin::kState) return;
@@ -126,7 +140,7 @@ void StateRecorder::update_listening() {
   header_.place.ends_at_move = true;
 }
 
-void StateRecorder::update_header() {
+void StateRecorder::update_header(bool has_restored_state) {
   check_login();
   wire::StreamPlace& place = header_.place;
   const auto answer_sent_commands = [this] {
@@ -140,6 +154,7 @@ void StateRecorder::update_header() {
   capture_surroundings();  // a busy stream is between commands only now
   answer_sent_commands();
   if (unanswered_.empty()) place.ends_at_move = is_tied_;
+  if (has_restored_state) report_redirect_target();
   if (may_listen_) update_listening();
   if (!is_blocked()) return;
   const BytesView wait = context_.blocker.resolved();

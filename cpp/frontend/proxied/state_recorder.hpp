@@ -29,7 +29,7 @@ class StateRecorder {
   void end_command(CommandKind kind, Args args, bool has_failed);
 
   // Advances the header past the commands whose replies are in the output.
-  void update_header();
+  void update_header(bool has_restored_state);
   // Returns true if all parsed commands are answered, and no transaction is open.
   [[nodiscard]] bool is_between_commands() const;
   // Returns true if the only unanswered command waits for a key.
@@ -59,6 +59,7 @@ class StateRecorder {
     std::uint64_t end = 0;
     Index parsed_at;  // the applied index
     bool has_failed_transaction = false;
+    wire::Invalidation as_target{};  // before the command
     std::unique_ptr<Change> change{};
   };
   // The parts of the state and the journal that can change without a command.
@@ -73,6 +74,7 @@ class StateRecorder {
   void capture_state();
   void capture_surroundings();
   void answer(Command& command);
+  void report_redirect_target();
   void update_listening();
   void check_login();
 
@@ -90,6 +92,7 @@ class StateRecorder {
   std::uint64_t login_rules_ = context_.parts.access.login_rules();
   bool ends_a_mode_ = false;           // the current command may end MULTI or CLIENT REPLY SKIP
   bool understood_kv_errors_ = false;  // before the current command
+  wire::Invalidation as_target_{};     // before the current command
   bool is_state_outdated_ = false;
   const bool was_tied_ = header_.place.ends_at_move;  // on the previous node
   bool is_tied_ = was_tied_;  // the last state that was captured cannot move

@@ -187,13 +187,18 @@ bool is_listening(const ClientState& client, Listeners& listeners) {
 }
 
 // RESP2 has no pushes, so only a subscriber can get an invalidation, as a message.
+wire::Invalidation invalidation_as_target(const ClientState& client) {
+  using enum wire::Invalidation;
+  if (client.version == wire::RespVersion::kResp3) return kPush;
+  return client.subscribed.empty() ? kNone : kMessage;
+}
+
 wire::Invalidation invalidation_of(const ClientState& client, Listeners& listeners) {
   using enum wire::Invalidation;
-  const bool is_target = client.stream.redirectors != Redirectors::kNone;
-  if (client.version == wire::RespVersion::kResp2)
-    return is_target && !client.subscribed.empty() ? kMessage : kNone;
+  if (client.stream.redirectors != Redirectors::kNone) return invalidation_as_target(client);
   const TrackedKeys* const tracked = listeners.watches.tracked(client.id);
-  return is_target || (tracked != nullptr && tracked->tracking.redirect == 0) ? kPush : kNone;
+  const bool has_cache = tracked != nullptr && tracked->tracking.redirect == 0;
+  return has_cache && client.version == wire::RespVersion::kResp3 ? kPush : kNone;
 }
 
 bool is_tied_to_node(const ClientState& client, Listeners& listeners) {

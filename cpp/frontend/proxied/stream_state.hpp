@@ -30,6 +30,8 @@ namespace kvcluster::frontend {
 
 // Returns true if the client can get output that it has not asked for.
 [[nodiscard]] bool is_listening(const ClientState& client, Listeners& listeners);
+// Returns how the client would get an invalidation, if it is the target of a REDIRECT.
+[[nodiscard]] wire::Invalidation invalidation_as_target(const ClientState& client);
 [[nodiscard]] wire::Invalidation invalidation_of(const ClientState& client, Listeners& listeners);
 // Returns true if the client relies on this node, as MONITOR or a backup does.
 [[nodiscard]] bool is_tied_to_node(const ClientState& client, Listeners& listeners);

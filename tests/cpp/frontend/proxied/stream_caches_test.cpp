@@ -56,6 +56,15 @@ TEST_F(StreamCaches, RedirectContinuesWhicheverStreamResumesFirst) {
   }
 }
 
+TEST_F(StreamCaches, ProxyLearnsOfATargetThatWaitsForAReply) {
+  Proxied& target = open("HELLO 3");
+  const std::string id = call(target, "CLIENT ID");
+  EXPECT_EQ(call(target, "BLPOP q 0"), "");
+  open("CLIENT TRACKING ON REDIRECT " + id);
+  EXPECT_EQ(replies(target), "");
+  EXPECT_EQ(target.stream.invalidation(), to_output(wire::Invalidation::kPush));
+}
+
 TEST_F(StreamCaches, RedirectBreaksWhenItsTargetEndsAndNotWhileItMoves) {
   Proxied& target = open("HELLO 3");
   const std::string id = call(target, "CLIENT ID");
