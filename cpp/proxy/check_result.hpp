@@ -31,6 +31,7 @@ struct CheckResult {
   std::string client_check{};  // how the node verifies TLS clients, and empty if it has no TLS
   bool are_writes_stalled = false;
   bool is_stopping = false;
+  std::optional<Duration> round_trip{};  // of a probe
 };
 
 // Returns the start of the first line, with '?' for each byte that is not printable ASCII.

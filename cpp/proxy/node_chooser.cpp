@@ -17,15 +17,17 @@ using std::chrono::milliseconds;
 constexpr Duration kPatience = std::chrono::seconds(1);
 // A shorter stall is not worth closing a connection.
 constexpr Duration kPinnedStall = std::chrono::seconds(2);
-constexpr Duration kPreferredNodeWait = milliseconds(250);
+// Allows three probes of each node.
+constexpr Duration kFirstChoiceWait = milliseconds(250);
 // A single pause makes a node late this often. The host of a healthy node may cause one.
 constexpr std::size_t kMaxPromptLateRounds = 2;
+constexpr std::size_t kDoubtfulRounds = std::chrono::seconds(3) / kProbeInterval;
 constexpr Duration kReasonLogInterval = std::chrono::seconds(10);
 
 }  // namespace
 
 NodeChooser::NodeChooser(const std::vector<Endpoint>& nodes, Instant now)
-    : clusters_(nodes.size()), started_at_(now) {
+    : clusters_(nodes.size()), distances_(nodes.size()), started_at_(now) {
   nodes_.reserve(nodes.size());
   for (const Endpoint& address : nodes) nodes_.push_back({.address = address});
 }
@@ -33,6 +35,7 @@ NodeChooser::NodeChooser(const std::vector<Endpoint>& nodes, Instant now)
 LogLines NodeChooser::on_result(NodeIndex node, CheckResult result, Instant now) {
   const std::string old_cluster = clusters_.cluster();
   clusters_.record(node, result);
+  distances_.on_result(node, result);
   for (NodeIndex each = 0; each < size(); ++each)
     nodes_[each].objection = clusters_.objection(each);
   if (result.are_writes_stalled && node == in_use_) history_.add("no write could commit", now, 0);
@@ -53,7 +56,8 @@ LogLines NodeChooser::on_round(const Measurements& round, bool is_pinned, Instan
   DelayComparison::Round silences;
   for (const auto& [index, measured] : round) {
     Node& node = nodes_[index];
-    if (measured.shortest_round_trip) node.shortest_round_trip = measured.shortest_round_trip;
+    if (node.doubtful_rounds > 0) --node.doubtful_rounds;
+    if (node.last && !node.has_answer()) node.doubtful_rounds = kDoubtfulRounds;
     // A node that the proxy could not use is no measure for the others.
     if (index != in_use_ && (!node.has_answer() || !node.objection.empty())) continue;
     delays.emplace(index, measured.sample);
@@ -64,6 +68,8 @@ LogLines NodeChooser::on_round(const Measurements& round, bool is_pinned, Instan
   for (NodeIndex index = 0; index < size(); ++index) {
     nodes_[index].is_stalled = delays_.is_stalled(index) || silences_.is_stalled(index);
     if (delays_.is_late(index)) nodes_[index].late_delay = delays_.delay(index);
+    const bool is_idle = delays.contains(index) && !delays.at(index).is_loaded;
+    distances_.on_round(index, is_usable(index) && !is_slow(index), is_idle, now);
   }
   LogLines log = decide(now);
   if (in_use_ && is_usable(*in_use_) && is_slow(*in_use_)) leave_slow_node(*in_use_, now, log);
@@ -83,7 +89,8 @@ LogLines NodeChooser::decide(Instant now) {
 
 // --- moves ---
 
-// Waits briefly for the preferred nodes. Otherwise every proxy would choose the fastest node.
+// Waits briefly for the preferred nodes, and for a nearer one. Otherwise every proxy would choose
+// the node that answers first.
 void NodeChooser::choose_first(Instant now, LogLines& log) {
   for (NodeIndex node = 0; node < size(); ++node) {
     if (clusters_.is_pending(node)) return;
@@ -91,10 +98,10 @@ void NodeChooser::choose_first(Instant now, LogLines& log) {
   const auto best = best_node({});
   if (!best) return;
   const auto is_checked = [](const Node& node) { return node.last.has_value(); };
-  const bool is_settled = is_usable(*best)
-                              ? now - started_at_ >= kPreferredNodeWait ||
-                                    std::all_of(nodes_.data(), &nodes_[*best] + 1, is_checked)
-                              : has_started();
+  const bool is_final = std::all_of(nodes_.data(), &nodes_[*best], is_checked) &&
+                        (size() == 1 || !distances_.may_be_far(*best));
+  const bool is_settled =
+      is_usable(*best) ? is_final || now - started_at_ >= kFirstChoiceWait : has_started();
   if (!is_settled) return;
   in_use_ = best;
   log.push_back(fmt::format("using node {}{}", name(*best),
@@ -143,11 +150,25 @@ LogLines NodeChooser::leave(std::vector<NodeIndex> excluded, std::string_view re
   return log;
 }
 
+LogLines NodeChooser::return_to_nearer_node(Instant now) {
+  LogLines log;
+  if (!in_use_) return log;
+  std::vector<NodeIndex> excluded;
+  for (NodeIndex node = 0; node < size(); ++node) {
+    if (!is_prompt(node) || !distances_.may_return(*in_use_, node, now)) excluded.push_back(node);
+  }
+  if (const auto best = best_node(excluded)) move_to(best, "is farther away", now, log);
+  return log;
+}
+
 void NodeChooser::move_to(std::optional<NodeIndex> next, std::string_view reason, Instant now,
                           LogLines& log) {
   const std::string target = next ? "node " + name(*next) : "no node";
   log.push_back(fmt::format("using {} instead of {}, which {}", target, name(*in_use_), reason));
   history_.add(fmt::format("moved to {} from {}, which {}", target, name(*in_use_), reason), now);
+  const Node& left = nodes_[*in_use_];
+  if (left.is_stalled || is_slow(*in_use_) || !left.has_answer())
+    distances_.on_left_as_sick(*in_use_);
   in_use_ = next;
   failing_since_.reset();
   ++moves_;
@@ -161,26 +182,32 @@ std::optional<NodeIndex> NodeChooser::best_node(const std::vector<NodeIndex>& ex
     return std::tuple(is_prompt(index), node.is_usable() && !is_slow(index), node.is_usable(),
                       node.has_answer(), node.is_usable() ? Instant{} : node.passed_at);
   };
-  std::optional<NodeIndex> best;
+  std::vector<NodeIndex> healthiest;
   for (NodeIndex index = 0; index < size(); ++index) {
     const Node& node = nodes_[index];
-    if (!node.is_alive() || node.is_refusing() || !node.objection.empty()) continue;
-    if (std::ranges::count(excluded, index) == 0 && (!best || rank(index) > rank(*best)))
-      best = index;
+    if (!node.is_alive() || node.is_refusing() || !node.objection.empty() ||
+        std::ranges::count(excluded, index) > 0)
+      continue;
+    if (!healthiest.empty() && rank(index) > rank(healthiest[0])) healthiest.clear();
+    if (healthiest.empty() || rank(index) == rank(healthiest[0])) healthiest.push_back(index);
   }
-  return best;
+  for (const NodeIndex index : healthiest) {
+    const auto is_nearer = [&](NodeIndex other) { return distances_.is_nearer(other, index); };
+    if (std::ranges::none_of(healthiest, is_nearer)) return index;
+  }
+  return std::nullopt;
 }
 
 // --- the nodes ---
 
 bool NodeChooser::is_prompt(NodeIndex node) const {
-  return is_usable(node) && !delays_.is_late(node) &&
+  return is_usable(node) && nodes_[node].doubtful_rounds == 0 && !delays_.is_late(node) &&
          delays_.late_rounds(node) <= kMaxPromptLateRounds;
 }
 
 bool NodeChooser::has_started() const {
-  return in_use_ ||
-         std::ranges::all_of(nodes_, [](const Node& node) { return node.last.has_value(); });
+  const auto has_failed = [](const Node& node) { return node.last && !node.is_usable(); };
+  return in_use_ || std::ranges::all_of(nodes_, has_failed);
 }
 
 std::size_t NodeChooser::usable_nodes() const {

@@ -9,12 +9,13 @@
 // - Another node is usable, and this one is stalled, cannot serve a stream, or has not been usable
 //   for a second.
 // - The node is slow, another one is prompt, and the load has not followed an earlier move.
+// - It may return to a nearer node (distances.hpp).
 //
 // While a connection cannot move, the proxy stays with a slow node, and gives a stalled one two
 // seconds.
 //
-// The class has no clock and no randomness. It prefers the nodes in the order in which they are
-// given, so the caller shuffles them.
+// The class has no clock and no randomness. Among equally healthy and equally near nodes, it
+// prefers the one that is given first, so the caller shuffles them.
 #pragma once
 
 #include <chrono>
@@ -31,6 +32,7 @@
 #include "base/time.hpp"
 #include "proxy/check_result.hpp"
 #include "proxy/cluster_choice.hpp"
+#include "proxy/distances.hpp"
 #include "proxy/history.hpp"
 #include "proxy/probed_link.hpp"
 
@@ -55,6 +57,8 @@ class NodeChooser {
   // Moves to a usable node that is not in `excluded`, if there is one.
   [[nodiscard]] LogLines leave(std::vector<NodeIndex> excluded, std::string_view reason,
                                Instant now);
+  // Requires: a move would close no connection.
+  [[nodiscard]] LogLines return_to_nearer_node(Instant now);
 
   // Returns false while the first probes may still find a node.
   [[nodiscard]] bool has_started() const;
@@ -67,10 +71,6 @@ class NodeChooser {
   [[nodiscard]] std::string name(NodeIndex node) const { return nodes_[node].address.text(); }
   // Requires: the node has a result.
   [[nodiscard]] const CheckResult& last_result(NodeIndex node) const { return *nodes_[node].last; }
-  // Returns nullopt until the node has answered a probe.
-  [[nodiscard]] std::optional<Duration> shortest_round_trip(NodeIndex node) const {
-    return nodes_[node].shortest_round_trip;
-  }
   // A node is usable if it is ready, is not stalled, and has no other cluster.
   [[nodiscard]] bool is_usable(NodeIndex node) const { return nodes_[node].is_usable(); }
   [[nodiscard]] bool is_slow(NodeIndex node) const { return delays_.is_slow(node); }
@@ -108,8 +108,8 @@ class NodeChooser {
     Endpoint address;
     std::optional<CheckResult> last{};
     Instant passed_at = Instant::min();
-    std::optional<Duration> shortest_round_trip{};
-    Duration late_delay{};  // in its last late round
+    std::size_t doubtful_rounds = 0;  // the comparison forgets a node while it does not answer
+    Duration late_delay{};            // in its last late round
     bool is_stalled = false;
     std::string objection{};                    // of the ClusterChoice
     std::optional<std::string> logged_state{};  // without digits
@@ -129,6 +129,7 @@ class NodeChooser {
 
   std::vector<Node> nodes_;
   ClusterChoice clusters_;
+  Distances distances_;
   DelayComparison delays_;
   // An election explains why a read waits, but not why a node is silent.
   DelayComparison silences_;

@@ -39,8 +39,7 @@ Measurement ProbedLink::next_round(Instant now) {
       .sample = {.delay = overdue > kProbeInterval / 2 ? overdue : delay_,
                  .is_loaded = report_.is_loaded || carried_bytes_ >= kWindowBytes,
                  .is_working = silence(now) <= kStallDelay && !is_read_stuck},
-      .silence = silence(now),
-      .shortest_round_trip = shortest_round_trip_};
+      .silence = silence(now)};
   if (!probed_at_) send_probe(now);
   return measured;
 }
@@ -81,7 +80,8 @@ void ProbedLink::on_report(BytesView encoded) {
              .offer = report_.offer,
              .client_check = printable_line(report_.client_check),
              .are_writes_stalled = report_.are_writes_stalled,
-             .is_stopping = report_.is_stopping};
+             .is_stopping = report_.is_stopping,
+             .round_trip = round_trip};
   if (result_->offer) result_->offer->cluster = printable_line(result_->offer->cluster);
   has_new_result_ = true;
 }

@@ -21,7 +21,6 @@ namespace kvcluster::proxy {
 struct Measurement {
   DelayComparison::Sample sample;
   Duration silence{};  // see ProbedLink::silence()
-  std::optional<Duration> shortest_round_trip{};
 };
 
 // The caller of any method that takes a time must keep the link alive during the call.

@@ -130,9 +130,13 @@ void Proxy::tick(const Measurements& round, Instant now) {
   log_omitted_lines(now);
   const bool is_pinned = std::ranges::any_of(clients_, [](const auto& each) {
     const Client& client = each.second;
-    return client.mode == Mode::kPlain || !client.stream.can_move() || client.stream.ends_at_move();
+    return client.mode == Mode::kPlain || !client.stream.can_move() ||
+           client.stream.ends_at_move() || client.stream.is_login_outdated();
   });
   on_choice(chooser_.on_round(round, is_pinned, now), now);
+  // The next node may no longer have the messages of a subscriber that does not read its output.
+  if (!is_pinned && !is_stopping() && ports_.unsent_bytes() == 0)
+    on_choice(chooser_.return_to_nearer_node(now), now);
   const bool is_cut_off = chooser_.reaches_no_node(now);
   for_each_client([&](Client& client) {
     const Duration elapsed = now - client.phase_since;

@@ -7,6 +7,7 @@
 #include <chrono>
 #include <deque>
 #include <functional>
+#include <set>
 #include <utility>
 #include <vector>
 
@@ -24,6 +25,8 @@ constexpr Duration kQuotaPeriod = milliseconds(100);
 constexpr Duration kHealthyTime = seconds(15);
 // Backoffs of 2, 4 and 8 s fit into kHealthyTime.
 constexpr std::uint64_t kMaxChangesWithBackoff = 4;
+// Chance leaves one of three nodes without a proxy once in a billion runs.
+constexpr std::size_t kSpreadProxies = 54;
 
 Profile sick_node_profile(std::uint64_t seed) {
   Profile profile = production_profile();
@@ -47,6 +50,8 @@ class SickNodeRun final : ClusterCore {
     start_nodes();
     if (!run_until(now() + seconds(30), [this] { return leader() != 0; })) {
       report("no leader was elected in 30 s");
+    } else if (sickness_ >= Sickness::kNearestRestarts) {
+      check_nearness();
     } else if (sickness_ != Sickness::kSlowSyncs) {
       sickness_ < Sickness::kBusy ? check_recovery() : check_left_alone();
     }
@@ -257,9 +262,50 @@ class SickNodeRun final : ClusterCore {
     }
   }
 
+  // --- Near and far nodes ---
+
+  void check_nearness() {
+    const std::uint8_t nearest = sickness_ == Sickness::kEquallyNear ? 0 : any_node();
+    for_each_node([&](std::uint8_t id) {
+      if (nearest != 0 && id != nearest) node(id).client_path().latency = between_ms(1, 2);
+    });
+    if (nearest == 0) check_spread();
+    start_application();
+    const std::uint8_t first = proxy_node_;
+    if (nearest != 0 && first != nearest)
+      report(fmt::format("the proxy uses node {} instead of {}", first, nearest));
+
+    const bool restarts = sickness_ != Sickness::kNearestStalls;
+    restarts ? node(first).crash(Host::CrashKind::kKilled) : pause(first, seconds(3));
+    run_for(seconds(3));
+    if (restarts) node(first).start();
+    run_for(seconds(59));
+    if (moves_ != 1) report(fmt::format("moves of the proxy within a minute: {}", moves_));
+    run_for(kRecoveryTime);
+    const bool must_return = sickness_ == Sickness::kNearestRestarts;
+    if (moves_ != (must_return ? 2 : 1) || (proxy_node_ == first) != must_return)
+      report(fmt::format("the proxy uses node {} after {} moves", proxy_node_, moves_));
+  }
+
+  void check_spread() {
+    while (other_proxies_.size() < kSpreadProxies) {
+      other_proxies_.emplace_back(world_, nodes_, profile_.nodes, Link::kApplication,
+                                  Random(random_.next()));
+    }
+    run_for(seconds(1));
+    std::set<std::uint8_t> used;
+    for (SimulatedProxy& proxy : other_proxies_) {
+      used.insert(proxy.node_in_use());
+      proxy.stop();
+    }
+    if (used.size() < 3)
+      report(fmt::format("{} proxies use {} nodes", kSpreadProxies, used.size()));
+  }
+
   Sickness sickness_;
   Random random_;
   std::optional<SimulatedProxy> proxy_;
+  std::deque<SimulatedProxy> other_proxies_;
   std::deque<RespClient> clients_;
   std::vector<Task> tasks_;
   std::uint8_t proxy_node_ = 0;
@@ -272,12 +318,26 @@ class SickNodeRun final : ClusterCore {
 
 std::string_view to_string(Sickness sickness) {
   static constexpr std::array<std::string_view, kSicknesses> kNames = {
-      "killed node",    "frozen node",  "isolated node",
-      "hung disk",      "lossy node",   "throttled node",
-      "lost flow",      "cut path",     "throttled node with priority",
-      "cut link",       "lossy link",   "busy nodes",
-      "distant member", "slow cluster", "tight limit",
-      "random pauses",  "slow syncs"};
+      "killed node",
+      "frozen node",
+      "isolated node",
+      "hung disk",
+      "lossy node",
+      "throttled node",
+      "lost flow",
+      "cut path",
+      "throttled node with priority",
+      "cut link",
+      "lossy link",
+      "busy nodes",
+      "distant member",
+      "slow cluster",
+      "tight limit",
+      "random pauses",
+      "slow syncs",
+      "restart of the nearest node",
+      "stall of the nearest node",
+      "equally near nodes"};
   return kNames.at(std::to_underlying(sickness));
 }
 

@@ -2,7 +2,8 @@
 // either one partial fault, or a healthy cluster that could be mistaken for a sick one.
 //
 // No command fails. After a fault, none waits for over five seconds, and the speed then is back at
-// 80 %. A healthy cluster keeps its leader, and the proxy moves at most once.
+// 80 %. A healthy cluster keeps its leader, and the proxy moves at most once. A proxy uses the
+// nearest node, and returns to it a minute after its restart.
 #pragma once
 
 #include <cstdint>
@@ -37,8 +38,12 @@ enum class Sickness : std::uint8_t {
   kTightLimit,    // a processor quota throttles the loaded nodes
   kRandomPauses,  // may cause the moves and transfers that the backoffs allow
   kSlowSyncs,     // each takes over half the longest election timeout, and a leader must be elected
+  // The proxy's node fails for three seconds.
+  kNearestRestarts,
+  kNearestStalls,  // the proxy must not return
+  kEquallyNear,    // the node restarts, and several proxies must spread
 };
-inline constexpr std::uint64_t kSicknesses = 17;
+inline constexpr std::uint64_t kSicknesses = 20;
 inline constexpr auto kSickNodeFaults = static_cast<std::uint64_t>(Sickness::kBusy);
 
 [[nodiscard]] std::string_view to_string(Sickness sickness);

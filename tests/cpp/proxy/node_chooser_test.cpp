@@ -9,6 +9,7 @@
 namespace kvcluster::proxy {
 namespace {
 
+using std::chrono::microseconds;
 using std::chrono::milliseconds;
 using std::chrono::minutes;
 using std::chrono::seconds;
@@ -48,14 +49,19 @@ class NodeChooserTest : public ::testing::Test {
         const bool is_silent = node.outcome == Outcome::kUnanswered;
         Duration& wait = waits[index];
         wait = is_silent || node.do_reads_hang ? wait + kProbeInterval : Duration{};
-        if (!is_silent || wait > kStallDelay)
-          record(chooser.on_result(index, {node.outcome, reason, now}, now));
+        CheckResult result{node.outcome, reason, now};
+        if (node.outcome == Outcome::kRefused) ++run_ids[index];
+        if (result.has_answer() && node.is_probed && distances) {
+          result.offer = {"cluster", run_ids[index], {}};
+          result.round_trip = (*distances)[index];
+        }
+        if (!is_silent || wait > kStallDelay) record(chooser.on_result(index, result, now));
         if (!node.is_probed) continue;
         round[index] = {{node.delay + wait, node.is_loaded, wait <= kStallDelay},
-                        is_silent ? wait : Duration{},
-                        milliseconds(index)};
+                        is_silent ? wait : Duration{}};
       }
       record(chooser.on_round(round, is_pinned, now));
+      if (!is_pinned) record(chooser.return_to_nearer_node(now));
     }
   }
 
@@ -70,6 +76,8 @@ class NodeChooserTest : public ::testing::Test {
   Instant now{seconds(100)};
   NodeChooser chooser{{{"a", 1}, {"b", 1}, {"c", 1}}, now};
   std::array<Duration, 3> waits{};
+  std::optional<std::array<Duration, 3>> distances;
+  std::array<std::uint64_t, 3> run_ids{1, 1, 1};
   bool is_pinned = false;
   std::string reason = "reason";
   std::vector<std::string> log;
@@ -112,10 +120,56 @@ TEST_F(NodeChooserTest, UsesANodeThatCannotBeCheckedAsTheLastResort) {
   EXPECT_EQ(chooser.node_in_use(), 0);
 }
 
-TEST_F(NodeChooserTest, KnowsTheShortestRoundTrips) {
-  EXPECT_FALSE(chooser.shortest_round_trip(2));
+TEST_F(NodeChooserTest, StartsOnTheNearestNodeAndFailsOverToTheNextNearest) {
+  distances = {{milliseconds(30), microseconds(700), microseconds(150)}};
+  run({kReady, kReady, kReady}, seconds(1));
+  EXPECT_EQ(chooser.node_in_use(), 2);
+  EXPECT_EQ(chooser.moves(), 0);
+  run({kReady, kReady, kKilled});
+  EXPECT_EQ(chooser.node_in_use(), 1);
+}
+
+TEST_F(NodeChooserTest, KeepsItsOrderAmongAboutEquallyNearNodes) {
+  distances = {{microseconds(350), microseconds(80), microseconds(100)}};
+  run({kReady, kReady, kReady}, minutes(3));
+  EXPECT_EQ(chooser.node_in_use(), 0);
+  EXPECT_EQ(chooser.moves(), 0);
+}
+
+TEST_F(NodeChooserTest, ReturnsAfterAMinuteOfHealthOnceAllConnectionsCanMove) {
+  distances = {{microseconds(150), milliseconds(1), milliseconds(1)}};
   start_on_first_node();
-  EXPECT_EQ(chooser.shortest_round_trip(2), milliseconds(2));
+  run({kKilled, kReady, kReady});
+  run({kReady, kReady, kReady}, seconds(50));
+  run({kLagging, kReady, kReady});
+  run({kReady, kReady, kReady}, seconds(59));
+  is_pinned = true;
+  run({kReady, kReady, kReady}, minutes(2));
+  EXPECT_EQ(chooser.node_in_use(), 1);
+  is_pinned = false;
+  run({kReady, kReady, kReady});
+  EXPECT_EQ(log.back(), "using node a:1 instead of b:1, which is farther away");
+}
+
+TEST_F(NodeChooserTest, ReturnsToASickNodeOnlyAfterItsRestart) {
+  distances = {{microseconds(150), milliseconds(1), milliseconds(1)}};
+  for (const Behavior& sickness : {kSlow, kFrozen, kHungDisk}) {
+    start_on_first_node();
+    run({sickness, kReady, kReady}, seconds(2));
+    run({kReady, kReady, kReady}, minutes(15));
+    EXPECT_EQ(chooser.node_in_use(), 1);
+    run({kKilled, kReady, kReady});
+    run({kReady, kReady, kReady}, seconds(61));
+    EXPECT_EQ(chooser.node_in_use(), 0);
+  }
+}
+
+TEST_F(NodeChooserTest, DoesNotTakeLoadForDistance) {
+  constexpr Behavior kSaturated{.outcome = Outcome::kPassed, .is_loaded = true};
+  distances = {{milliseconds(2), microseconds(100), microseconds(100)}};
+  run({kSaturated, kKilled, kKilled}, seconds(1));
+  run({kSaturated, kReady, kReady}, minutes(3));
+  EXPECT_EQ(chooser.moves(), 0);
 }
 
 TEST_F(NodeChooserTest, ElectionMovesNothing) {
@@ -187,6 +241,15 @@ TEST_F(NodeChooserTest, LeavesASlowNodeForOneThatIsNotLate) {
   run({kSlow, kLoaded, kReady}, seconds(1));
   EXPECT_THAT(log, Contains("using node c:1 instead of a:1, which is slow: it is often late, last "
                             "by 60 ms"));
+}
+
+TEST_F(NodeChooserTest, DoesNotLeaveASlowNodeForOneThatHasJustTimedOut) {
+  start_on_first_node();
+  run({kLoaded, kFrozen, kKilled}, seconds(2));
+  run({kSlow, kReady, kKilled}, seconds(2));
+  EXPECT_EQ(chooser.moves(), 0);
+  run({kSlow, kReady, kKilled}, seconds(2));
+  EXPECT_EQ(chooser.node_in_use(), 1);
 }
 
 TEST_F(NodeChooserTest, StaysWithALoadedNodeAndInASlowCluster) {

@@ -53,7 +53,7 @@ TEST_F(ProberTest, DelayIsTheRoundTripAndTheReadLessTheDistance) {
   links[0]->report({.read_wait = 30ms}, now + 15ms);
   const Measurement measured = tick();
   EXPECT_EQ(measured.sample.delay, 35ms);
-  EXPECT_EQ(measured.shortest_round_trip, 10ms);
+  EXPECT_EQ(last.round_trip, 15ms);
   EXPECT_EQ(tick(2).sample.delay, 170ms);
 }
 
