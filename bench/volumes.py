@@ -5,10 +5,10 @@ from __future__ import annotations
 import os
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
-from functools import cache
 from pathlib import Path
 
-from tests.harness import BUILD, ROOT
+from bench.models import compiled
+from tests.harness import BUILD
 from tests.harness.commands import run
 
 # The baseline of a gp3 volume on AWS.
@@ -44,13 +44,6 @@ def new_volume(directory: Path) -> Iterator[Path]:
         yield directory
 
 
-@cache
-def _cloud_disk_program() -> Path:
-    source, program = ROOT / "bench" / "cloud_disk.cpp", BUILD / "cloud_disk"
-    run("c++", "-std=c++20", "-O2", "-Wall", "-Wextra", "-Werror", source, "-lfuse3", "-o", program)
-    return program
-
-
 @contextmanager
 def new_cloud_volume(directory: Path) -> Iterator[Path]:
     """Mounts a new file system on the model of cloud_disk.cpp."""
@@ -58,7 +51,7 @@ def new_cloud_volume(directory: Path) -> Iterator[Path]:
     limits = CLOUD_LATENCY_MS * 1000, CLOUD_REQUESTS_PER_SECOND, CLOUD_MB_PER_SECOND * 10**6
     losetup = *_AS_ROOT, "/sbin/losetup"
     with ExitStack() as stack:
-        run(*_AS_ROOT, _cloud_disk_program(), image, _BYTES, *limits)
+        run(*_AS_ROOT, compiled("cloud_disk", BUILD, "-lfuse3"), image, _BYTES, *limits)
         stack.callback(run, *_AS_ROOT, "umount", "--lazy", image)
         device = run(
             *losetup, "--direct-io=on", "--sector-size=4096", "-f", "--show", image
