@@ -18,16 +18,20 @@ from bench.experiments import (
     failover,
     features,
     footprint,
+    large_values,
     latency,
     pipelines,
     proxies,
     replicated,
     throughput,
+    zones,
 )
 from bench.options import Options
 from bench.page import PAGE_FILE, Section, update_page
 from bench.readme import with_figures
+from bench.systems import current_redis
 from kvcluster.testing.guard import Guard
+from tests.harness import HarnessError
 from tests.harness.machine import describe_run, file_system, is_in_memory
 
 _ROOT = Path(__file__).resolve().parents[1]
@@ -36,17 +40,21 @@ _WIDTH = 140
 
 # The section title and the function of each benchmark, in page order.
 BENCHMARKS: dict[str, tuple[str, Callable[[Options], Section]]] = {
-    "throughput": (throughput.TITLE, throughput.run),
-    "proxies": (proxies.TITLE, proxies.run),
+    "zones": (zones.TITLE, zones.run),
     "replicated": (replicated.TITLE, replicated.run),
-    "latency": (latency.TITLE, latency.run),
-    "pipelines": (pipelines.TITLE, pipelines.run),
+    "throughput": (throughput.TITLE, throughput.run),
+    "large-values": (large_values.TITLE, large_values.run),
+    "proxies": (proxies.TITLE, proxies.run),
     "features": (features.TITLE, features.run),
     "failover": (failover.TITLE, failover.run),
+    "pipelines": (pipelines.TITLE, pipelines.run),
+    "latency": (latency.TITLE, latency.run),
     "disk-writes": (disk_writes.TITLE, disk_writes.run),
     "footprint": (footprint.TITLE, footprint.run),
 }
-_DEFAULT = [name for name in BENCHMARKS if name != "footprint"]
+# These take minutes each, and run only on request.
+_LONG = ("pipelines", "latency", "disk-writes", "footprint")
+_DEFAULT = [name for name in BENCHMARKS if name not in _LONG]
 
 
 def _arguments() -> argparse.Namespace:
@@ -56,6 +64,7 @@ def _arguments() -> argparse.Namespace:
     add("--only", choices=BENCHMARKS, action="append")
     add("--filter", default="", metavar="REGEX")
     add("--loopback", action="store_true")
+    add("--no-etcd", action="store_true")
     add("--quick", action="store_true")
     add("--rounds", type=int)
     add("--directory", type=Path, default=_ROOT / "build")
@@ -100,13 +109,22 @@ def main() -> int:
             file=sys.stderr,
         )
         return 2
+    try:
+        redis = current_redis()
+    except HarnessError as error:
+        print(f"bench: {error}", file=sys.stderr)
+        return 2
+    rounds = max(1, arguments.rounds or (1 if arguments.quick else 3))
     partial = arguments.quick or arguments.filter or arguments.loopback
     output = None if arguments.no_report else arguments.output or (None if partial else _RESULTS)
     provenance = describe_run(shlex.join(["./dev", "bench", *sys.argv[1:]]), directory)
+    provenance += f" Rounds: {rounds}."
     options = Options(
         scratch=Path(tempfile.mkdtemp(prefix="bench-", dir=directory)),
         log=console.print,
-        rounds=max(1, arguments.rounds or (1 if arguments.quick else 3)),
+        redis=redis,
+        etcd=not arguments.no_etcd,
+        rounds=rounds,
         quick=arguments.quick,
         pattern=arguments.filter,
         loopback=arguments.loopback,

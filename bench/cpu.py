@@ -6,9 +6,11 @@ from collections import Counter
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from pathlib import Path
+from statistics import median
 
 from bench.generators import Report
 from bench.systems import Node
+from bench.tables import rounded
 
 _STORAGE_THREADS = ("wal-writer", "checkpointer")
 
@@ -18,7 +20,7 @@ class Sample:
     """One run. The CPU times are per operation.
 
     Attributes:
-        loops_us: the time of each process's event loop.
+        loops_us: the time of each process's event loop, or of the busiest of several.
         processes_us: the time of all threads of each process.
     """
 
@@ -52,3 +54,17 @@ def measure(
     divisor = 1000 * report.operations
     loops = [_loop_ns(times) / divisor for times in used]
     return Sample(report, loops, [times.total() / divisor for times in used])
+
+
+def median_rate(samples: Sequence[Sample]) -> str:
+    return rounded(median(sample.report.per_second for sample in samples))
+
+
+def relative_rates(ours: Sequence[Sample], theirs: Sequence[Sample]) -> list[float]:
+    """Returns the ratio of the rates in each round."""
+    return [a.report.per_second / b.report.per_second for a, b in zip(ours, theirs, strict=True)]
+
+
+def relative_loops(ours: Sequence[Sample], theirs: Sequence[Sample]) -> list[float]:
+    """Returns the ratio of the busiest event loops' CPU times in each round."""
+    return [max(a.loops_us) / max(b.loops_us) for a, b in zip(ours, theirs, strict=True)]

@@ -27,8 +27,8 @@ class Report:
     latency_ms: tuple[float, ...] = ()
 
 
-def redis_benchmark(port: int, requests: int, *arguments: object) -> Report:
-    output = run("redis-benchmark", "--csv", "-p", port, "-n", requests, *arguments)
+def redis_benchmark(port: int, requests: int, *arguments: object, stdin: str = "") -> Report:
+    output = run("redis-benchmark", "--csv", "-p", port, "-n", requests, *arguments, stdin=stdin)
     [row] = csv.DictReader(output.splitlines())
     latency = tuple(float(row[f"{name}_latency_ms"]) for name in ("p50", "p99", "max"))
     return Report(requests, float(row["rps"]), latency)

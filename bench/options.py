@@ -5,7 +5,8 @@ from __future__ import annotations
 import os
 import re
 import tempfile
-from collections.abc import Callable, Iterable, Iterator
+import time
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
@@ -13,6 +14,7 @@ from typing import Protocol, TypeVar
 
 from bench.volumes import new_cloud_volume
 from tests.harness import HarnessError
+from tests.harness.servers import redis_version
 
 Log = Callable[[str], None]
 
@@ -23,6 +25,7 @@ class _Titled(Protocol):
 
 
 T = TypeVar("T", bound=_Titled)
+Result = TypeVar("Result")
 
 
 @dataclass(frozen=True, slots=True)
@@ -31,6 +34,8 @@ class Options:
 
     Attributes:
         scratch: the directory for temporary data.
+        redis: Redis's server, by default the system's.
+        etcd: whether to compare the throughput with etcd's.
         rounds: runs per workload and system.
         quick: whether to shrink the benchmarks to a check that they work.
         pattern: a regular expression that selects workloads and pipeline shapes by title.
@@ -40,11 +45,30 @@ class Options:
 
     scratch: Path
     log: Log
+    redis: Path | None = None
+    etcd: bool = True
     rounds: int = 3
     quick: bool = False
     pattern: str = ""
     loopback: bool = False
     cloud_disks: bool = False
+
+    @property
+    def redis_version(self) -> str:
+        return redis_version(self.redis)
+
+    def alternate(
+        self, title: str, runs: Mapping[str, Callable[[], Result]]
+    ) -> dict[str, list[Result]]:
+        """Calls each function once per round, in rotating order. Returns the results by name."""
+        results: dict[str, list[Result]] = {name: [] for name in runs}
+        order, start = list(runs), time.monotonic()
+        for _ in range(self.rounds):
+            for name in order:
+                results[name].append(runs[name]())
+            order.append(order.pop(0))
+        self.log(f"measured {title} in {time.monotonic() - start:.1f} s")
+        return results
 
     @contextmanager
     def directory(self, *nodes: str) -> Iterator[Path]:

@@ -9,20 +9,34 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
+from bench.systems import ELECTION_TIMEOUT_MS, IO_THREADS, VALUE_BYTES
 from bench.tables import TableData
 
 PAGE_FILE = "benchmarks.md"
 _CHART_FILE = "benchmarks.svg"
 _RUNS_FILE = "benchmarks-runs.csv"
 _WIDTH = 100
-_HEAD = """\
-# Benchmarks
-
-This page compares a three-node cluster with Redis and etcd. All nodes and the load generator share
-one machine and one disk, so the ratios say more than the rates. Unless noted, Redis is one server
-with `appendfsync always`. The nodes have a peer secret, and thus use TLS between them. A result
-with parentheses is a median (minimum-maximum). Ratios are computed per round. `./dev bench` writes
-this page."""
+_HEAD = (
+    "# Benchmarks",
+    "`./dev bench` writes this page. All servers and the load share one machine and one disk, so "
+    "the ratios say more than the rates. Unless noted, these systems are compared:",
+    "- **kvcluster** has three nodes with TLS between them, and an election timeout of {}-{} ms. "
+    "An acknowledged write is on disk on two nodes. Reads are linearizable.".format(
+        *ELECTION_TIMEOUT_MS
+    ),
+    "- **Redis** is one server with `appendfsync always`, without snapshots or rewrites of the "
+    f"append-only file. **Redis with io-threads** has {IO_THREADS} of them. Its rate suffers if "
+    "the machine has no free cores, so compare its *loop*.",
+    "- **Replicated Redis** is such a server with two such replicas, and its clients follow writes "
+    "with `WAIT 1 0`. It can still lose acknowledged writes, because a failover may promote the "
+    "replica that lacks them. It has no `io-threads`, with which that `WAIT` takes about 100 ms in "
+    "Redis 8.8.0.",
+    f"Values have {VALUE_BYTES} bytes. `c` is the number of clients, and `P` is their pipeline "
+    "depth. The systems take turns in each round. A result with parentheses is the median "
+    "(minimum-maximum) of the rounds' ratios. *Relative to* divides rates, so higher is better. A "
+    "column named like *time/Redis* divides costs, so lower is better. *Loop* is the CPU time per "
+    "operation of the busiest event loop, which limits the rate if each node has its own machine.",
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -85,4 +99,5 @@ def update_page(
     texts[title] = "\n\n".join(blocks)
     parts = [f"## {name}\n\n{texts[name]}" for name in titles if name in texts]
     runs = map(_wrap, _record_run(directory / _RUNS_FILE, title, provenance))
-    file.write_text("\n\n".join([_HEAD, *parts, "## Machine and build", *runs]) + "\n")
+    head = map(_wrap, _HEAD)
+    file.write_text("\n\n".join([*head, *parts, "## Machine and build", *runs]) + "\n")

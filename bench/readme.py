@@ -6,61 +6,99 @@ Invariant: the figures in a row of the README come from one row of the page, and
 from __future__ import annotations
 
 import re
+from collections.abc import Collection
+from dataclasses import dataclass
 
-from bench.experiments import proxies, replicated, throughput
+from bench.experiments import large_values, proxies, replicated, throughput, zones
 from bench.page import split_sections
-from bench.systems import ETCD, REDIS, REPLICATED_REDIS
+from bench.systems import ETCD, PEERS, REPLICATED_REDIS
 from bench.tables import TableData, parse_rows
 
 _BLOCK = re.compile(r"(<!-- `./dev bench` writes these figures. -->\n).*?(\n<!-- End)", re.DOTALL)
 
-# The README's name for each workload that it lists.
-_WORKLOADS = {
-    "SET c=1 P=1": "`SET`, one client",
-    "SET c=50 P=1": "`SET`, 50 clients",
-    "SET c=50 P=16": "`SET`, pipelined",
-    "GET c=50 P=1": "`GET`, 50 clients",
-    "SET c=50, follower": "`SET`, 50 clients, proxy to a follower",
-}
+
+@dataclass(frozen=True, slots=True)
+class _Quantity:
+    """`column` has kvcluster's figure, and a peer's ratio is in the column `prefix` + its name."""
+
+    column: str
+    unit: str
+    prefix: str
+    is_cost: bool
 
 
-def _median(cell: str) -> str:
-    return cell.partition(" ")[0]
+_RATE = _Quantity("operations/s", "/s", "relative to ", is_cost=False)
+_LATENCY = _Quantity("ms", " ms", "time/", is_cost=True)
+_LOOP = _Quantity("loop, us", " \N{MICRO SIGN}s", "loop/", is_cost=True)
 
 
-def _factor(cell: str) -> str:
-    return cell and f"{_median(cell)}\N{MULTIPLICATION SIGN}"
+@dataclass(frozen=True, slots=True)
+class _Comparison:
+    """A row of the README. It names the best of `peers` in the page's `section` and `row`."""
+
+    name: str
+    section: str
+    row: str
+    peers: Collection[str]
+    quantity: _Quantity = _RATE
 
 
-def _rows(section: str, *ratios: str) -> list[tuple[str, ...]]:
-    """Returns the name, the rate and the named columns of each listed row in the first table."""
-    header, *rows = next(filter(None, map(parse_rows, section.split("\n\n"))))
-    return [
-        (
-            _WORKLOADS[row[0]],
-            _median(row[1]),
-            *(_factor(row[header.index(name)] if name else "") for name in ratios),
-        )
-        for row in rows
-        if row[0] in _WORKLOADS
-    ]
+_COMPARISONS = (
+    _Comparison("`SET` in three zones", zones.TITLE, "SET", [REPLICATED_REDIS], _LATENCY),
+    _Comparison("`GET` in three zones", zones.TITLE, "GET", [REPLICATED_REDIS], _LATENCY),
+    _Comparison("`SET`, 50 clients", replicated.TITLE, "SET c=50 P=1", [REPLICATED_REDIS]),
+    _Comparison("`SET`, pipelined", replicated.TITLE, "SET c=50 P=16", [REPLICATED_REDIS]),
+    _Comparison("`SET`, 50 clients", throughput.TITLE, "SET c=50 P=1", [ETCD]),
+    _Comparison("`SET`, 50 clients", throughput.TITLE, "SET c=50 P=1", PEERS),
+    _Comparison("`GET`, 50 clients", throughput.TITLE, "GET c=50 P=1", PEERS),
+    _Comparison("`SET` of 5 MB", large_values.TITLE, "SET 5 MB", PEERS),
+    _Comparison(
+        "`SET` through proxies, CPU time of the busiest thread",
+        proxies.TITLE,
+        "SET c=384, all nodes",
+        PEERS,
+        _LOOP,
+    ),
+)
+
+
+def _verdict(speed: float) -> str:
+    factor = f"{max(speed, 1 / speed):.1f}"
+    if factor == "1.0":
+        return "equal"
+    return f"{factor}\N{MULTIPLICATION SIGN} {'faster' if speed > 1 else 'slower'}"
+
+
+def _with_version(peer: str, section: str) -> str:
+    product = ETCD if peer == ETCD else "Redis"
+    version = re.search(rf"{product}\W+(\d+\.[\d.]*\d)", section)
+    assert version, f"the section does not name the version of {product}"
+    return peer.replace(product, f"{product} {version[1]}")
+
+
+def _row(comparison: _Comparison, section: str) -> tuple[str, ...] | None:
+    """Returns None if the section lacks the comparison."""
+    header, *rows = parse_rows(section) or [[]]
+    row = next((row for row in rows if row[0] == comparison.row), [])
+    medians = {name: cell.split()[0] for name, cell in zip(header, row, strict=False) if cell}
+    quantity = comparison.quantity
+    speeds = {
+        peer: float(ratio) ** (-1 if quantity.is_cost else 1)
+        for peer in comparison.peers
+        if (ratio := medians.get(quantity.prefix + peer))
+    }
+    if not speeds or quantity.column not in medians:
+        return None
+    best = min(speeds, key=speeds.__getitem__)
+    figure = medians[quantity.column] + quantity.unit
+    return comparison.name, _with_version(best, section), figure, _verdict(speeds[best])
 
 
 def with_figures(readme: str, page: str) -> str:
     """Returns the README with the figures of the page."""
     sections = split_sections(page)
-    versions = dict(re.findall(r"\n- \*\*(.+?)\*\* ([\d.]*\d)", page))
-
-    rows = _rows(sections[throughput.TITLE], "relative to Redis", "relative to etcd")
-    rows += _rows(sections[proxies.TITLE], "relative to Redis", "")
-    peers = (f"vs. {name} {versions[name]}" for name in (REDIS, ETCD))
-    table = TableData(("Workload", "Operations/s", *peers), rows).markdown()
-    ratios = [ratio for *_, ratio in _rows(sections[replicated.TITLE], "ratio")]
-    figures = (
-        f"{table}\n\nIn a separate run, the first three workloads reached {', '.join(ratios)} the "
-        f"rate of a Redis {versions[REPLICATED_REDIS]}\n"
-        "that waits for one of two replicas, and **can still lose writes**."
-    )
-    updated, count = _BLOCK.subn(lambda match: f"{match[1]}\n{figures}\n{match[2]}", readme)
+    rows = [row for item in _COMPARISONS if (row := _row(item, sections.get(item.section, "")))]
+    table = TableData(("Workload", "Peer", "kvcluster", "Result"), rows, labels=2).markdown()
+    updated, count = _BLOCK.subn(lambda match: f"{match[1]}\n{table}\n{match[2]}", readme)
     assert count == 1, "README.md lacks the comments that enclose the figures"
     return updated

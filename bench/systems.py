@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import json
+import re
 import secrets
 import urllib.request
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import ExitStack, closing, contextmanager
+from contextlib import AbstractContextManager, ExitStack, closing, contextmanager, nullcontext
 from dataclasses import dataclass
 from functools import cache
 from pathlib import Path
@@ -24,7 +25,10 @@ from tests.harness.processes import Process, free_port
 from tests.harness.servers import RedisServer, redis_server, send_command
 
 KVCLUSTER, REDIS, ETCD = "kvcluster", "Redis", "etcd"
-REPLICATED_REDIS = "Replicated Redis"
+REPLICATED_REDIS = "replicated Redis"
+IO_THREADS = 4
+# The value of `io-threads` in each setup of a single Redis.
+PEERS = {REDIS: 1, "Redis with io-threads": IO_THREADS}
 VALUE_BYTES = 100
 # The timeout that `kvcluster init` sets. An election would spoil a measurement.
 ELECTION_TIMEOUT_MS = (1000, 2000)
@@ -32,13 +36,17 @@ ELECTION_TIMEOUT_MS = (1000, 2000)
 _SPARE_SEGMENTS = 2  # A node keeps this many when it is idle after a load.
 _FILL_BATCH = 5000
 _HTTP = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+_PORT_IN_USE = re.compile(r'^kvcluster_proxy_node_in_use\{node="[^"]*:(\d+)"\} 1$', re.MULTILINE)
+
+# Provides the port at which other hosts reach a server's port.
+Route = Callable[[int], AbstractContextManager[int]]
 
 
 @dataclass(frozen=True, slots=True)
 class Node:
     port: int
     pid: int
-    http_port: int = 0
+    http_port: int = 0  # Only a proxy has one.
 
 
 @dataclass(frozen=True, slots=True)
@@ -69,12 +77,20 @@ def _crash(processes: Sequence[Process]) -> None:
         process.ensure_running()
 
 
-def fill(port: int, keys: int) -> None:
+def fill(port: int, keys: int, value_bytes: int = VALUE_BYTES) -> None:
     """Writes every key that redis-benchmark can derive from `key:__rand_int__`."""
     with closing(Connection(port)) as connection:
         for first in range(0, keys, _FILL_BATCH):
             numbers = range(first, min(first + _FILL_BATCH, keys))
-            connection.run([("SET", f"key:{n:012}", "v" * VALUE_BYTES) for n in numbers])
+            connection.run([("SET", f"key:{n:012}", "v" * value_bytes) for n in numbers])
+
+
+def checkpoint(nodes: Sequence[Node]) -> None:
+    """Completes the work that the nodes of a cluster have postponed."""
+    for node in nodes:
+        with closing(Connection(node.port)) as connection:
+            connection.run([("EXISTS", "key")])  # Waits until all writes are applied.
+            connection.run([("SAVE",)])
 
 
 def peer_secret(options: Options) -> dict[str, str]:
@@ -87,6 +103,24 @@ def peer_secret(options: Options) -> dict[str, str]:
 
 
 @contextmanager
+def _routed_peers(size: int, route: Route) -> Iterator[dict[int, dict[str, str | int]]]:
+    """Provides the flags with which the nodes reach each other through `route`."""
+    with ExitStack() as stack:
+        own = {node + 1: stack.enter_context(free_port()) for node in range(size)}
+        routed = {node: stack.enter_context(route(port)) for node, port in own.items()}
+        yield {
+            node: {
+                "peer-port": own[node],
+                "advertise-peer-port": routed[node],
+                "peers": ",".join(
+                    f"{peer}@127.0.0.1:{routed[peer]}" for peer in own if peer != node
+                ),
+            }
+            for node in own
+        }
+
+
+@contextmanager
 def warm_cluster(
     options: Options,
     flags: Mapping[str, int] | None = None,
@@ -94,14 +128,17 @@ def warm_cluster(
     election_timeout_ms: tuple[int, int] = ELECTION_TIMEOUT_MS,
     faults: bool = False,
     size: int = 3,
+    route: Route | None = None,
 ) -> Iterator[LocalCluster]:
     """Runs nodes that have spare WAL segments, like a cluster that is in use."""
     with (
         options.directory(*(f"node-{node + 1}" for node in range(size))) as data,
+        _routed_peers(size, route) if route else nullcontext(None) as node_flags,
         LocalCluster(
             size,
             directory=data,
             options={**peer_secret(options), **(flags or {})},
+            node_options=node_flags,
             election_timeout_ms=election_timeout_ms,
             faults=faults,
         ) as cluster,
@@ -125,18 +162,16 @@ def kvcluster(
     flags: Mapping[str, int] | None = None,
     election_timeout_ms: tuple[int, int] = ELECTION_TIMEOUT_MS,
     size: int = 3,
+    route: Route | None = None,
 ) -> Iterator[Servers]:
     with warm_cluster(
-        options, flags, election_timeout_ms=election_timeout_ms, size=size
+        options, flags, election_timeout_ms=election_timeout_ms, size=size, route=route
     ) as cluster:
 
         def nodes() -> list[Node]:
             leader = cluster.wait_for_leader(timeout=60)
             ids = sorted(cluster.ids, key=lambda node: node != leader)
-            return [
-                Node(cluster.port(node), cluster.pid(node), cluster._local.http_ports[node].number)
-                for node in ids
-            ]
+            return [Node(cluster.port(node), cluster.pid(node)) for node in ids]
 
         def crash() -> None:
             cluster.kill_all()
@@ -147,11 +182,11 @@ def kvcluster(
 
 
 @contextmanager
-def proxy(options: Options, node: Node) -> Iterator[Node]:
-    """Runs a `kvcluster proxy` that knows only this node."""
+def proxy(options: Options, *nodes: Node) -> Iterator[Node]:
+    """Runs a `kvcluster proxy` that knows only these nodes."""
     with options.directory() as directory, free_port() as port, free_port() as status:
         log = directory / "log"
-        flags = "--nodes", f"127.0.0.1:{node.port}", "--http-port", node.http_port
+        flags = "--nodes", ",".join(f"127.0.0.1:{node.port}" for node in nodes)
 
         def is_ready() -> bool:
             with _HTTP.open(f"http://127.0.0.1:{status}/readyz", timeout=30):
@@ -164,6 +199,13 @@ def proxy(options: Options, node: Node) -> Iterator[Node]:
             yield Node(port, process.child.pid, status)
 
 
+def port_in_use(running_proxy: Node) -> int:
+    """Returns the port of the node that a proxy uses."""
+    with _HTTP.open(f"http://127.0.0.1:{running_proxy.http_port}/metrics", timeout=30) as response:
+        [port] = _PORT_IN_USE.findall(response.read().decode())
+    return int(port)
+
+
 def current_redis() -> Path:
     """Installs the Redis that `./dev compat` also uses, and returns its server."""
     return fetch_conda_program(BUILD / "compatibility", packages.REDIS)
@@ -171,10 +213,16 @@ def current_redis() -> Path:
 
 @contextmanager
 def redis(
-    options: Options, program: Path | None = None, *, replicas: int = 0, rewrite_aof: bool = False
+    options: Options,
+    *,
+    replicas: int = 0,
+    io_threads: int = 1,
+    rewrite_aof: bool = False,
+    route: Route = nullcontext,
 ) -> Iterator[Servers]:
-    """Runs a primary and its replicas. `program` defaults to the system's Redis."""
+    """Runs a primary and its replicas."""
     flags = ["--appendonly", "yes", "--appendfsync", "always", "--repl-diskless-sync-delay", "0"]
+    flags += ["--io-threads", str(io_threads)]
     if not rewrite_aof:  # A rewrite would distort a run of a few seconds.
         flags += ["--auto-aof-rewrite-percentage", "0"]
     names = [f"redis-{number}" for number in range(1 + replicas)]
@@ -182,17 +230,29 @@ def redis(
 
         def start(*role: str) -> RedisServer:
             directory = str(data / names.pop())
-            return stack.enter_context(redis_server(program, ["--dir", directory, *flags, *role]))
+            return stack.enter_context(
+                redis_server(options.redis, ["--dir", directory, *flags, *role])
+            )
 
         primary = start()
-        servers = [primary]
-        servers += (start("--replicaof", "127.0.0.1", str(primary.port)) for _ in range(replicas))
+        source = str(stack.enter_context(route(primary.port)))
+        servers = [primary, *(start("--replicaof", "127.0.0.1", source) for _ in range(replicas))]
         if replicas:
             _wait_for_replicas(primary.port, replicas)
         yield Servers(
             lambda: [Node(server.port, server.process.child.pid) for server in servers],
             lambda: _crash([server.process for server in servers]),
         )
+
+
+@contextmanager
+def single_redis_peers(options: Options) -> Iterator[dict[str, Node]]:
+    """Runs each of `PEERS`."""
+    with ExitStack() as stack:
+        yield {
+            name: stack.enter_context(redis(options, io_threads=io_threads)).nodes()[0]
+            for name, io_threads in PEERS.items()
+        }
 
 
 def _wait_for_replicas(port: int, count: int) -> None:

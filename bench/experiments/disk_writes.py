@@ -22,7 +22,7 @@ from kvcluster import LocalCluster
 from tests.harness import HarnessError
 from tests.harness.commands import run as run_command
 from tests.harness.resp import Command, Connection
-from tests.harness.servers import redis_server, redis_version
+from tests.harness.servers import redis_server
 
 TITLE = "Disk writes of a quiet server"
 
@@ -90,13 +90,10 @@ def _start(stack: ExitStack, options: Options, load: _Load, nodes: int) -> _Serv
     """Starts a cluster, or Redis if `nodes` is 0."""
     data = stack.enter_context(options.directory())
     if nodes == 0:
-        program, volumes = (
-            systems.current_redis(),
-            [stack.enter_context(new_volume(data / "redis"))],
-        )
+        volumes = [stack.enter_context(new_volume(data / "redis"))]
         flags = ["--dir", str(volumes[0]), "--appendonly", "yes"]
-        ports = [stack.enter_context(redis_server(program, flags)).port]
-        name = f"{REDIS} {redis_version(program)}"
+        ports = [stack.enter_context(redis_server(options.redis, flags)).port]
+        name = f"{REDIS} {options.redis_version}"
     else:
         cluster = LocalCluster(
             nodes,

@@ -29,7 +29,7 @@ from kvcluster.recipes import Lock
 from kvcluster.testing.waiting import wait_until
 from tests.harness.commands import KVCLUSTER
 from tests.harness.processes import Process, free_port
-from tests.harness.servers import redis_command, redis_server, redis_version, send_command
+from tests.harness.servers import redis_command, redis_server, send_command
 
 TITLE = "Locks, BITCOUNT and starts"
 
@@ -87,7 +87,7 @@ def _bitcount(options: Options) -> Iterator[Runs]:
     with (
         systems.kvcluster(options) as ours,
         ours.stable_nodes() as nodes,
-        systems.redis(options, systems.current_redis()) as redis,
+        systems.redis(options) as redis,
     ):
         targets = nodes[0], redis.nodes()[0]
         for node in targets:
@@ -120,11 +120,11 @@ def _server_start(keys: int, options: Options) -> Iterator[Runs]:
     with options.directory() as directory:
         dump = directory / "dump.rdb" if keys else None
         if keys:
-            with redis_server(options=["--dir", str(directory)]) as source:
+            with redis_server(options.redis, ["--dir", str(directory)]) as source:
                 systems.fill(source.port, keys // (QUICK_DIVISOR if options.quick else 1))
                 with closing(Connection(source.port)) as connection:
                     connection.run([("SAVE",)])
-        commands = (*KVCLUSTER, "redis-server"), redis_command(systems.current_redis())
+        commands = (*KVCLUSTER, "redis-server"), redis_command(options.redis)
         yield [partial(_first_write_ms, command, dump, options) for command in commands]
 
 
@@ -156,12 +156,8 @@ _FEATURES = (
 
 def _row(feature: _Feature, options: Options) -> tuple[str, ...]:
     with feature.prepare(options) as runs:
-        times: dict[Callable[[], float], list[float]] = {run: [] for run in runs}
-        for number in range(options.rounds):
-            for run in reversed(runs) if number % 2 else runs:
-                times[run].append(run())
+        times = options.alternate(feature.title, dict(zip(("ours", "peer"), runs, strict=False)))
     medians = [f"{float(f'{median(ms):.3g}'):,g}" for ms in times.values()]
-    options.log(f"{feature.title}: {' and '.join(medians)} ms")
     if not feature.peer:
         return feature.title, feature.measure, "", *medians, "", ""
     ratios = [ours / peer for ours, peer in zip(*times.values(), strict=True)]
@@ -169,13 +165,10 @@ def _row(feature: _Feature, options: Options) -> tuple[str, ...]:
 
 
 def run(options: Options) -> Section:
-    version = redis_version(systems.current_redis())
     rows = [_row(feature, options) for feature in options.select(_FEATURES)]
     header = "feature", "time", "peer", "kvcluster, ms", "peer, ms", "ratio"
     method = [
-        f"Lower is better. The cluster and Redis {version} are set up as for "
-        "[Throughput](#throughput), except in the starts. The two sides alternate. "
-        f"Rounds: {options.rounds}.",
+        f"Lower is better. Redis has version {options.redis_version}.",
         f"- **Locks.** The threads acquire one lock {_ACQUISITIONS} times in all, and hold it for "
         f"{_HOLD_SECONDS * 1000:g} ms. Both locks use the cluster. The time is that of the client "
         "and all nodes for one acquisition and its release.",

@@ -63,9 +63,14 @@ def run(options: Options) -> Section:
     rows: list[tuple[str, ...]] = []
     for keys in (1000,) if options.quick else (100_000, 1_000_000):
         for name, start in starters.items():
+            if name == ETCD and not options.etcd:
+                continue
             options.log(f"{keys:,} keys: {name}")
             with start(options) as servers:
                 fill = _fill_etcd if name == ETCD else systems.fill
                 rows.append((f"{keys:,}", name, *_measure(servers, fill, keys)))
     header = ("keys", "system", "anonymous memory per node, MiB", "first write after SIGKILL, s")
-    return Section([TableData(header, rows, labels=2)], [_METHOD])
+    return Section(
+        [TableData(header, rows, labels=2)],
+        [_METHOD, f"Redis has version {options.redis_version}."],
+    )

@@ -16,7 +16,6 @@ from bench.options import Options
 from bench.page import Section
 from bench.systems import KVCLUSTER, REDIS, REPLICATED_REDIS, Node
 from bench.tables import TableData
-from tests.harness.servers import redis_version
 
 TITLE = "Latency at a fixed rate"
 RATE = 2000
@@ -73,18 +72,17 @@ def _measure(name: str, nodes: list[Node], keys: range, seconds: int) -> tuple[s
 
 def run(options: Options) -> Section:
     keys, seconds = (_QUICK_KEYS, _QUICK_SECONDS) if options.quick else (_KEYS, _SECONDS)
-    program = systems.current_redis()
     rows: list[tuple[str, ...]] = []
     options, flags = replace(options, cloud_disks=True), {"memory-bytes": _MEMORY_MIB << 20}
     for name, system in (
         (KVCLUSTER, systems.kvcluster(options, flags)),
-        (REPLICATED_REDIS, systems.redis(options, program, replicas=2, rewrite_aof=True)),
+        (REPLICATED_REDIS, systems.redis(options, replicas=2, rewrite_aof=True)),
         (KVCLUSTER, systems.kvcluster(options, flags, size=1)),
-        (REDIS, systems.redis(options, program, rewrite_aof=True)),
+        (REDIS, systems.redis(options, rewrite_aof=True)),
     ):
         with system as servers, servers.stable_nodes() as nodes:
             size = "one node" if len(nodes) == 1 else "three nodes"
-            label = f"{name}, {size}" if name == KVCLUSTER else f"{name} {redis_version(program)}"
+            label = f"{name}, {size}" if name == KVCLUSTER else f"{name} {options.redis_version}"
             rows.append((label, *_measure(name, nodes, range(keys), seconds)))
         options.log("; ".join(rows[-1]))
     header = (
@@ -110,7 +108,7 @@ def run(options: Options) -> Section:
         "several checkpoints, and its members write them at the same time. Redis has `appendfsync "
         "always`, and rewrites its append-only file with the default settings. The table counts "
         "the checkpoints or rewrites of the leader or primary. On "
-        "the [replicated Redis](#replicated-redis), each `SET` includes `WAIT 1 0`. Only kvcluster "
+        "the replicated Redis, each `SET` includes `WAIT 1 0`. Only kvcluster "
         "confirms its reads with a majority.",
     ]
     return Section([TableData(header, rows)], method)

@@ -18,7 +18,6 @@ from bench.systems import ELECTION_TIMEOUT_MS, REDIS, redis, warm_cluster
 from bench.tables import TableData
 from kvcluster import LocalCluster
 from tests.harness import HarnessError
-from tests.harness.servers import redis_version
 
 TITLE = "Pipelines on one connection"
 
@@ -175,8 +174,8 @@ def run(options: Options) -> Section:
     method = [
         "Each shape repeats a few commands in one pipeline (`bench/shapes.py`). "
         f"[The table of all shapes]({_SHAPES_FILE}) has each time divided by the time on Redis "
-        f"{redis_version()}. Large collections have 10,000 elements, and range reads return 10 of "
-        "them. The time excludes encoding the commands and checking the replies.",
+        f"{options.redis_version}. Large collections have 10,000 elements, and range reads "
+        "return 10 of them. The time excludes encoding the commands and checking the replies.",
         f"Each time is the median of {count} pipelines, which alternate between the servers. A "
         f"slow shape gets fewer pipelines, because it stops after {_SECONDS_PER_RESULT:g} s. "
         "Redis syncs after each read from the socket that contains a write, and thus several "

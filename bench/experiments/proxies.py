@@ -12,19 +12,18 @@ from functools import partial
 from statistics import median
 
 from bench import systems
-from bench.cpu import Sample, measure
+from bench.cpu import Sample, measure, median_rate, relative_loops, relative_rates
 from bench.experiments.throughput import GET, QUICK_DIVISOR, SET
 from bench.generators import Report, redis_benchmark
 from bench.options import Options
 from bench.page import Section
-from bench.systems import REDIS, Node
-from bench.tables import TableData, rounded, spread
-from tests.harness.servers import redis_version
+from bench.systems import PEERS, REDIS, Node
+from bench.tables import TableData, spread
 
 TITLE = "Through proxies"
 
 _KEYS = 10_000
-_REQUESTS = 60_000
+_REQUESTS = 42_000
 _PROXIED, _DIRECT = "proxied", "direct"
 
 
@@ -40,11 +39,7 @@ class _Workload:
 
 _WORKLOADS = [
     _Workload(f"{command.split()[0]} c={clients}, {place}", command, clients, nodes)
-    for clients, place, nodes in (
-        (50, "leader", (0,)),
-        (50, "follower", (1,)),
-        (384, "all nodes", (0, 1, 2)),
-    )
+    for clients, place, nodes in ((50, "follower", (1,)), (384, "all nodes", (0, 1, 2)))
     for command in (SET, GET)
 ]
 
@@ -61,16 +56,14 @@ def _load(workload: _Workload, targets: Sequence[Node], requests: int) -> Report
 
 
 def _row(title: str, samples: Mapping[str, Sequence[Sample]]) -> tuple[str, ...]:
-    def rates(way: str) -> str:
-        pairs = zip(samples[_PROXIED], samples[way], strict=True)
-        return spread([ours.report.per_second / other.report.per_second for ours, other in pairs])
-
-    def loops(way: str) -> str:
-        pairs = zip(samples[way], samples[REDIS], strict=True)
-        return spread([max(ours.loops_us) / redis.processes_us[0] for ours, redis in pairs])
-
-    rate = rounded(median(sample.report.per_second for sample in samples[_PROXIED]))
-    return title, rate, rates(REDIS), rates(_DIRECT), loops(_PROXIED), loops(_DIRECT)
+    ours = samples[_PROXIED]
+    return (
+        title,
+        median_rate(ours),
+        *(spread(relative_rates(ours, samples[way])) for way in (REDIS, _DIRECT)),
+        f"{median(max(sample.loops_us) for sample in ours):.1f}",
+        *(spread(relative_loops(ours, samples[way])) for way in (*PEERS, _DIRECT)),
+    )
 
 
 def run(options: Options) -> Section:
@@ -78,42 +71,33 @@ def run(options: Options) -> Section:
     requests = _REQUESTS // (QUICK_DIVISOR if options.quick else 1)
     rows = []
     with ExitStack() as stack:
-        redis = stack.enter_context(systems.redis(options)).nodes()
+        peers = stack.enter_context(systems.single_redis_peers(options))
         servers = stack.enter_context(systems.kvcluster(options))
         nodes = stack.enter_context(servers.stable_nodes())
         proxies = [stack.enter_context(systems.proxy(options, node)) for node in nodes]
-        for target in (*redis, *proxies):  # This is also the warmup.
+        for target in (*peers.values(), *proxies):  # This is also the warmup.
             systems.fill(target.port, _KEYS)
         for workload in workloads:
             # The servers to measure, and those that the clients connect to.
             ways = {
                 _PROXIED: (nodes, [proxies[position] for position in workload.nodes]),
                 _DIRECT: (nodes, [nodes[position] for position in workload.nodes]),
-                REDIS: (redis, redis),
+            } | {name: ([peer], [peer]) for name, peer in peers.items()}
+            runs = {
+                way: partial(measure, measured, partial(_load, workload, targets, requests))
+                for way, (measured, targets) in ways.items()
             }
-            samples: dict[str, list[Sample]] = {way: [] for way in ways}
-            order = list(ways)
-            for number in range(options.rounds):
-                for way in order:
-                    measured, targets = ways[way]
-                    sample = measure(measured, partial(_load, workload, targets, requests))
-                    samples[way].append(sample)
-                    rate = rounded(sample.report.per_second)
-                    options.log(f"round {number + 1}: {workload.title}: {way}: {rate}/s")
-                order.append(order.pop(0))
-            rows.append(_row(workload.title, samples))
-    header = "workload", "operations/s", "relative to Redis", "relative to direct"
+            rows.append(_row(workload.title, options.alternate(workload.title, runs)))
+    header = (
+        *("workload", "operations/s", "relative to Redis", "relative to direct", "loop, us"),
+        *(f"loop/{way}" for way in (*PEERS, _DIRECT)),
+    )
     method = [
-        "Each node has a `kvcluster proxy` that uses only this node. `c` clients without "
-        "pipelining connect to the proxy of the leader or of a follower, or a third of them to "
-        "each proxy. *Direct* clients connect to the same nodes without a proxy. The proxies run "
-        "on the same cores as the nodes and the load.",
-        "**loop/Redis** is the CPU time that the busiest node's event loop spends on an operation, "
-        "divided by Redis's CPU time. With a machine for each node, 0.5 means twice the capacity "
-        "of Redis. It excludes the proxies, which run on the application's hosts.",
-        f"The cluster and Redis {redis_version()} are set up as for [Throughput](#throughput), "
-        f"but run for the whole benchmark. `redis-benchmark` sends {requests:,} requests to "
-        f"{_KEYS:,} keys in each run. The rate includes the time to connect. The three kinds of "
-        f"runs rotate. Rounds: {options.rounds}.",
+        "Each node has a `kvcluster proxy` that uses only this node. The clients connect to the "
+        "proxy of a follower, or a third of them to each proxy, and do not pipeline. *Direct* "
+        "clients connect to the same nodes without a proxy, as those of Redis "
+        f"{options.redis_version} do. A run has {requests:,} requests to {_KEYS:,} keys, and "
+        "includes the time to connect. *Loop* excludes the proxies, which belong on the "
+        "application's hosts."
     ]
-    return Section([TableData((*header, "loop/Redis", "loop/Redis, direct"), rows)], method)
+    return Section([TableData(header, rows)], method)

@@ -5,21 +5,19 @@ from __future__ import annotations
 import base64
 import shlex
 from collections.abc import Callable, Mapping, Sequence
-from contextlib import closing
+from contextlib import ExitStack
 from dataclasses import dataclass, field
 from functools import partial
 from statistics import median
 
 from bench import systems
-from bench.connection import Connection
-from bench.cpu import Sample, measure
+from bench.cpu import Sample, measure, median_rate, relative_loops, relative_rates
 from bench.generators import Report, bullmq, bullmq_version, etcd_benchmark, redis_benchmark
 from bench.options import Options
 from bench.page import Section
 from bench.plots import plot_ratios
-from bench.systems import ETCD, KVCLUSTER, REDIS, VALUE_BYTES
+from bench.systems import ETCD, KVCLUSTER, PEERS, REDIS, VALUE_BYTES
 from bench.tables import TableData, rounded, spread
-from tests.harness.servers import redis_version
 
 TITLE = "Throughput"
 
@@ -27,9 +25,9 @@ KEYS = 100_000
 QUICK_DIVISOR = 50
 _DETAILS_FILE = "benchmarks-throughput.csv"
 # redis-benchmark replaces this with 12 random digits. A value contains it, so that it changes.
-_RANDOM = "__rand_int__"
-_VALUE = _RANDOM.ljust(VALUE_BYTES, "v")
-SET, GET = f"SET key:{_RANDOM} {_VALUE}", f"GET key:{_RANDOM}"
+RANDOM = "__rand_int__"
+_VALUE = RANDOM.ljust(VALUE_BYTES, "v")
+SET, GET = f"SET key:{RANDOM} {_VALUE}", f"GET key:{RANDOM}"
 _RATE_LIMITER = (
     "local n = redis.call('INCR', KEYS[1]) "
     "if n == 1 then redis.call('PEXPIRE', KEYS[1], 600000) end return n"
@@ -57,21 +55,21 @@ class Workload:
 
 
 SET_WORKLOADS = (
-    Workload("SET c=1 P=1", SET, 4000, clients=1, depth=1, etcd_requests=1500),
-    Workload("SET c=50 P=1", SET, 60_000, depth=1, etcd_requests=10_000),
-    Workload("SET c=50 P=16", SET, 320_000),
+    Workload("SET c=1 P=1", SET, 3000, clients=1, depth=1, etcd_requests=1500),
+    Workload("SET c=50 P=1", SET, 45_000, depth=1, etcd_requests=10_000),
+    Workload("SET c=50 P=16", SET, 256_000),
 )
 WORKLOADS = (
     *SET_WORKLOADS,
-    Workload("SET c=50 P=16, 1 kB", f"SET key:{_RANDOM} {_RANDOM.ljust(1000, 'v')}", 120_000),
-    Workload("GET c=50 P=1", GET, 120_000, depth=1, etcd_requests=20_000),
-    Workload("GET c=50 P=1, --lease-reads", GET, 120_000, depth=1, flags={"lease-reads": True}),
-    Workload("GET c=50 P=16", GET, 800_000),
-    Workload("HSET c=50 P=16", f"HSET hash field:{_RANDOM} {_VALUE}", 200_000),
-    Workload("LPUSH c=50 P=16", f"LPUSH list {_VALUE}", 200_000),
-    Workload("ZADD c=50 P=16", f"ZADD zset {_RANDOM} member:{_RANDOM}", 160_000),
-    Workload("EVAL c=50 P=16", f'EVAL "{_RATE_LIMITER}" 1 key:{_RANDOM}', 160_000),
-    Workload("BullMQ jobs", None, 8000),
+    Workload("SET c=50 P=16, 1 kB", f"SET key:{RANDOM} {RANDOM.ljust(1000, 'v')}", 70_000),
+    Workload("GET c=50 P=1", GET, 70_000, depth=1, etcd_requests=16_000),
+    Workload("GET c=50 P=1, --lease-reads", GET, 70_000, depth=1, flags={"lease-reads": True}),
+    Workload("GET c=50 P=16", GET, 480_000),
+    Workload("HSET c=50 P=16", f"HSET hash field:{RANDOM} {_VALUE}", 128_000),
+    Workload("LPUSH c=50 P=16", f"LPUSH list {_VALUE}", 128_000),
+    Workload("ZADD c=50 P=16", f"ZADD zset {RANDOM} member:{RANDOM}", 96_000),
+    Workload("EVAL c=50 P=16", f'EVAL "{_RATE_LIMITER}" 1 key:{RANDOM}', 96_000),
+    Workload("BullMQ jobs", None, 5000),
 )
 
 
@@ -90,65 +88,50 @@ def _warm_up(workload: Workload, port: int, options: Options) -> Callable[[], Re
     return partial(redis_benchmark, port, requests, *arguments, *command)
 
 
-def _run_kvcluster(workload: Workload, options: Options) -> Sample:
-    with systems.kvcluster(options, workload.flags) as servers, servers.stable_nodes() as nodes:
-
-        def checkpoint() -> None:
-            for node in nodes:
-                with closing(Connection(node.port)) as connection:
-                    connection.run([("EXISTS", "key")])  # Waits until all writes are applied.
-                    connection.run([("SAVE",)])
-
-        return measure(nodes, _warm_up(workload, nodes[0].port, options), checkpoint)
-
-
-def _run_redis(workload: Workload, options: Options) -> Sample:
-    with systems.redis(options) as servers:
-        nodes = servers.nodes()
-        return measure(nodes, _warm_up(workload, nodes[0].port, options))
-
-
-def _run_etcd(workload: Workload, options: Options) -> Sample:
+def _warm_up_etcd(workload: Workload, port: int, options: Options) -> Callable[[], Report]:
     requests = workload.etcd_requests // (QUICK_DIVISOR if options.quick else 1)
-    with systems.etcd(options) as servers:
-        nodes = servers.nodes()
-        port = nodes[0].port
-        if workload.command == GET:
-            key, value = (base64.b64encode(text.encode()).decode() for text in ("key", _VALUE))
-            systems.etcd_call(port, "kv/put", key=key, value=value)
-            arguments = ["range", "key"]
-        else:
-            arguments = ["put", f"--key-space-size={KEYS}", f"--val-size={VALUE_BYTES}"]
-        arguments.append(f"--clients={workload.clients}")
-        etcd_benchmark(port, requests // 2, *arguments)
-        return measure(nodes, partial(etcd_benchmark, port, requests, *arguments))
+    if workload.command == GET:
+        key, value = (base64.b64encode(text.encode()).decode() for text in ("key", _VALUE))
+        systems.etcd_call(port, "kv/put", key=key, value=value)
+        arguments = ["range", "key"]
+    else:
+        arguments = ["put", f"--key-space-size={KEYS}", f"--val-size={VALUE_BYTES}"]
+    arguments.append(f"--clients={workload.clients}")
+    etcd_benchmark(port, requests // 2, *arguments)
+    return partial(etcd_benchmark, port, requests, *arguments)
 
 
-_RUNNERS = {KVCLUSTER: _run_kvcluster, REDIS: _run_redis, ETCD: _run_etcd}
 # The samples of one workload, by system and round.
 Samples = dict[str, list[Sample]]
 
 
-def _relative_rates(samples: Samples, system: str) -> list[float]:
-    pairs = zip(samples[KVCLUSTER], samples[system], strict=True)
-    return [ours.report.per_second / other.report.per_second for ours, other in pairs]
+def _samples(workload: Workload, options: Options) -> Samples:
+    with ExitStack() as stack:
+        servers = stack.enter_context(systems.kvcluster(options, workload.flags))
+        nodes = stack.enter_context(servers.stable_nodes())
+        load = _warm_up(workload, nodes[0].port, options)
+        runs = {KVCLUSTER: partial(measure, nodes, load, partial(systems.checkpoint, nodes))}
+        for name, redis in stack.enter_context(systems.single_redis_peers(options)).items():
+            runs[name] = partial(measure, [redis], _warm_up(workload, redis.port, options))
+        if options.etcd and workload.etcd_requests:
+            members = stack.enter_context(systems.etcd(options)).nodes()
+            runs[ETCD] = partial(
+                measure, members, _warm_up_etcd(workload, members[0].port, options)
+            )
+        return options.alternate(workload.title, runs)
 
 
-def _summary(results: Mapping[str, Samples]) -> TableData:
+def _summary(results: Mapping[str, Samples], peers: Sequence[str]) -> TableData:
     rows: list[tuple[str, ...]] = []
     for title, samples in results.items():
-        pairs = zip(samples[KVCLUSTER], samples[REDIS], strict=True)
-        rows.append(
-            (
-                title,
-                rounded(median(sample.report.per_second for sample in samples[KVCLUSTER])),
-                spread(_relative_rates(samples, REDIS)),
-                spread([ours.loops_us[0] / redis.processes_us[0] for ours, redis in pairs]),
-                spread(_relative_rates(samples, ETCD)) if ETCD in samples else "",
-            )
+        ours = samples[KVCLUSTER]
+        rates = (
+            spread(relative_rates(ours, samples[peer])) if peer in samples else "" for peer in peers
         )
-    header = ("workload", "operations/s", "relative to Redis", "loop/Redis", "relative to etcd")
-    return TableData(header, rows)
+        loops = (spread(relative_loops(ours, samples[peer])) for peer in PEERS)
+        rows.append((title, median_rate(ours), *rates, *loops))
+    ratios = *(f"relative to {peer}" for peer in peers), *(f"loop/{peer}" for peer in PEERS)
+    return TableData(("workload", "operations/s", *ratios), rows)
 
 
 def _details(results: Mapping[str, Samples]) -> TableData:
@@ -162,7 +145,7 @@ def _details(results: Mapping[str, Samples]) -> TableData:
                     system,
                     spread([run.report.per_second for run in runs], rounded),
                     " / ".join(f"{median(values):.2f}" for values in latencies),
-                    f"{median(run.loops_us[0] for run in runs):.1f}" if system == KVCLUSTER else "",
+                    f"{median(max(run.loops_us) for run in runs):.1f}" if system != ETCD else "",
                     f"{median(run.processes_us[0] for run in runs):.1f}",
                     f"{median(sum(run.processes_us) for run in runs):.1f}",
                 )
@@ -173,24 +156,13 @@ def _details(results: Mapping[str, Samples]) -> TableData:
 
 def _method(workloads: Sequence[Workload], options: Options) -> list[str]:
     method = [
-        "**loop/Redis** is the CPU time that the leader's event loop spends on an operation, "
-        "divided by Redis's CPU time. Lower is better. With a machine for each node, that loop "
-        f"limits throughput. [The details]({_DETAILS_FILE}) have latencies and CPU times.",
-        "`redis-benchmark` sends all requests to the leader, over `c` connections with a pipeline "
-        f"depth of `P`. It picks among {KEYS:,} keys or elements at random. Values have "
-        f"{VALUE_BYTES} bytes. `EVAL` runs a rate limiter.",
-        "A run sends a fixed number of requests, which takes a few seconds at most "
-        "(`bench/experiments/throughput.py`). Writes follow a warmup of half that number. Each "
-        "round runs every workload on every system, with new data directories and in rotating "
-        f"order. Rounds: {options.rounds}.",
-        "- **kvcluster** has three nodes with spare WAL segments, and an election timeout of "
-        "{}-{} ms. An acknowledged write is on disk on two nodes. Reads are linearizable. Each "
-        "node writes a checkpoint before and after a run. The second one counts toward the CPU "
-        "time, but not toward the rate.".format(*systems.ELECTION_TIMEOUT_MS),
-        f"- **Redis** {redis_version()} is one server. An acknowledged write is on its disk. "
-        "Snapshots and rewrites of the append-only file are off.",
+        f"`redis-benchmark` sends all requests to the leader, or to Redis {options.redis_version}. "
+        f"It picks among {KEYS:,} keys or elements at random. `EVAL` runs a rate limiter. A run "
+        "takes a few seconds at most, and writes follow a warmup. Each node writes a checkpoint "
+        "after a run, which counts toward the CPU time but not toward the rate. "
+        f"[The details]({_DETAILS_FILE}) have latencies and CPU times."
     ]
-    if any(workload.etcd_requests for workload in workloads):
+    if options.etcd and any(workload.etcd_requests for workload in workloads):
         method.append(
             f"- **etcd** {systems.etcd_version()} has three members with default settings, and "
             "thus the same guarantees, but no TLS. The load comes from etcd's `benchmark` tool, "
@@ -207,16 +179,10 @@ def _method(workloads: Sequence[Workload], options: Options) -> list[str]:
 def run(options: Options) -> Section:
     workloads = options.select(WORKLOADS)
     method = _method(workloads, options)  # Also installs etcd and BullMQ before the first run.
-    results: dict[str, Samples] = {workload.title: {} for workload in workloads}
-    for number in range(options.rounds):
-        for workload in workloads:
-            names = [name for name in _RUNNERS if name != ETCD or workload.etcd_requests]
-            first = number % len(names)
-            for name in names[first:] + names[:first]:
-                sample = _RUNNERS[name](workload, options)
-                results[workload.title].setdefault(name, []).append(sample)
-                rate = rounded(sample.report.per_second)
-                options.log(f"round {number + 1}: {workload.title}: {name}: {rate}/s")
-    ratios = {title: _relative_rates(samples, REDIS) for title, samples in results.items()}
+    results = {workload.title: _samples(workload, options) for workload in workloads}
+    ratios = {
+        title: relative_rates(runs[KVCLUSTER], runs[REDIS]) for title, runs in results.items()
+    }
+    summary = _summary(results, [*PEERS, ETCD] if options.etcd else list(PEERS))
     files = {_DETAILS_FILE: _details(results)}
-    return Section([_summary(results)], method, partial(plot_ratios, ratios), files)
+    return Section([summary], method, partial(plot_ratios, ratios), files)

@@ -1,6 +1,9 @@
 """The benchmarks measure and report what they claim to."""
 
+import itertools
+import random
 import socket
+import sys
 import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -13,12 +16,15 @@ import pytest
 from bench import systems
 from bench.experiments.latency import percentiles_ms
 from bench.load import Load, drive, gets, saturate, sets
+from bench.models import delayed, fixed_syncs
 from bench.options import Options
 from bench.page import PAGE_FILE, Section, split_sections, update_page
 from bench.readme import with_figures
 from bench.tables import TableData, parse_rows
 from tests.harness import HarnessError
-from tests.harness.resp import Connection
+from tests.harness.commands import run
+from tests.harness.resp import ClosedError, Connection
+from tests.harness.servers import redis_server
 
 OK, VALUE = b"+OK\r\n", b"$1\r\nv\r\n"
 
@@ -86,41 +92,67 @@ def test_replicated_redis_syncs_everywhere_and_waits_once_per_batch(tmp_path: Pa
                     assert connection.call(["CONFIG", "GET", name]) == [name, value]
 
 
+def test_the_delay_line_delays_both_directions_and_keeps_the_bytes(tmp_path: Path) -> None:
+    value = random.randbytes(300_000)  # The line reads this in several parts.
+    with (
+        redis_server() as redis,
+        delayed(tmp_path, redis.port, round_trip_ms=50) as port,
+        Connection(port) as connection,
+    ):
+        start = time.perf_counter()
+        assert connection.pipeline([("ECHO", value), ("QUIT",)]) == [value, b"OK"]
+        assert time.perf_counter() - start >= 0.05
+        with pytest.raises(ClosedError):
+            connection.receive()
+
+
+def test_a_fixed_wait_replaces_each_sync(tmp_path: Path) -> None:
+    # Descriptor 1 is a pipe, whose real sync fails.
+    timed = "timeit.timeit(lambda: (os.fsync(1), os.fdatasync(1)), number=1)"
+    with fixed_syncs(tmp_path, sync_ms=50):
+        assert float(run(sys.executable, "-c", f"import os, timeit; print({timed})")) >= 0.1
+
+
+def test_the_systems_take_turns_to_run_first(tmp_path: Path) -> None:
+    clock = itertools.count()
+    results = Options(tmp_path, print).alternate("", dict.fromkeys("abc", clock.__next__))
+    assert results == {"a": [0, 5, 7], "b": [1, 3, 8], "c": [2, 4, 6]}
+
+
 def test_percentiles() -> None:
     seconds = [ms / 1000 for ms in range(1000, 0, -1)]
     assert percentiles_ms(seconds, 0.99, 0.999, 1) == "990.0 / 999.0 / 1000.0"
 
 
-def test_each_row_of_the_readme_has_the_figures_of_one_run() -> None:
+def test_the_readme_compares_each_measured_workload_with_the_best_peer() -> None:
     page = """
+## Latency in three zones
+
+| command | ms | time/replicated Redis |
+| SET | 3.00 | 0.50 (0.40-0.60) |
+| GET | 1.00 | 2.00 (1.90-2.10) |
+
+Redis
+8.8.0 has its primary in one zone.
+
 ## Throughput
 
-| workload | operations/s | relative to Redis | loop/Redis | relative to etcd |
-| SET c=1 P=1 | 1,000 | 0.11 (0.10-0.12) | 9 | 1.10 (1.00-1.20) |
+| | operations/s | relative to Redis | relative to Redis with io-threads | relative to etcd |
+| SET c=50 P=1 | 1,000 | 0.25 (0.20-0.30) | 0.50 (0.40-0.60) | 3.00 (2.00-4.00) |
+| GET c=50 P=1 | 2,000 | 1.20 (1.10-1.30) | 0.98 (0.90-1.10) |  |
 
-- **Redis** 7.0 is one server.
+The load goes to Redis 7.0.15.
+
 - **etcd** 3.7 has three members.
-
-## Through proxies
-
-| workload | operations/s | relative to Redis | relative to direct |
-| SET c=50, leader | 9 | 9 | 9 |
-| SET c=50, follower | 2,000 | 0.22 (0.20-0.24) | 9 |
-
-## Replicated Redis
-
-| workload | kvcluster, operations/s | Replicated Redis, operations/s | ratio |
-| SET c=1 P=1 | 3,000 (2,900-3,100) | 9 | 3.30 (3.00-3.60) |
-
-- **Replicated Redis** 8.8 is a primary.
 """
     readme = with_figures("<!-- `./dev bench` writes these figures. -->\n\n<!-- End", page)
-    assert [row[1:] for row in parse_rows(readme.replace("\N{MULTIPLICATION SIGN}", ""))] == [
-        ["Operations/s", "vs. Redis 7.0", "vs. etcd 3.7"],
-        ["1,000", "0.11", "1.10"],
-        ["2,000", "0.22", ""],
+    assert [row[1:] for row in parse_rows(readme.replace("\N{MULTIPLICATION SIGN}", ""))[1:]] == [
+        ["replicated Redis 8.8.0", "3.00 ms", "2.0 faster"],
+        ["replicated Redis 8.8.0", "1.00 ms", "2.0 slower"],
+        ["etcd 3.7", "1,000/s", "3.0 faster"],
+        ["Redis 7.0.15", "1,000/s", "4.0 slower"],
+        ["Redis 7.0.15 with io-threads", "2,000/s", "equal"],
     ]
-    assert "reached 3.30\N{MULTIPLICATION SIGN} the rate of a Redis 8.8" in readme
 
 
 def test_the_page_names_the_run_of_each_section_and_keeps_long_tables_apart(tmp_path: Path) -> None:

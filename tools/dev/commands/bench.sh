@@ -11,16 +11,16 @@ usage: ./dev bench [OPTIONS]
 
 Benchmark against Redis and etcd, and write docs/results/benchmarks.md and the README's figures.
 The command first builds the server of ./dev release in build/release, unless KVCLUSTER_BIN_DIR is
-set. The run then takes over 20 minutes. etcd needs Go 1.21 or newer, and Redis 8 needs micromamba
-or conda.
+set. The run then takes about 10 minutes. It installs the current Redis with micromamba or conda.
 
 Options:
-  --only NAME      Run one benchmark and update its section (repeatable): throughput, proxies,
-                   replicated, pipelines, features, failover, latency or disk-writes (which mount
-                   loop devices as root), or footprint (which runs only on request). The README's
-                   figures come from the first three.
+  --only NAME      Run one benchmark and update its section (repeatable): zones, replicated,
+                   throughput, large-values, proxies, features or failover. These run only on
+                   request: pipelines, footprint, and latency and disk-writes (which mount loop
+                   devices as root).
   --filter REGEX   Run only the matching workloads and pipeline shapes.
   --loopback       Omit the pipelines with a delay between the nodes.
+  --no-etcd        Omit etcd, whose build needs Go 1.21 or newer.
   --quick          Only check that the benchmarks work.
   --rounds N       Runs per workload and system (default: 3, or 1 with --quick).
   --directory DIR  Temporary data directory, on the disk to be measured (default: build).
@@ -68,8 +68,10 @@ bench_against_peers() {
   check_forwarded_options "$@"
   ensure_packages "${bench_packages[@]}"
   command -v npm >/dev/null || ensure_packages npm
-  command -v go >/dev/null || ensure_packages golang-go
-  quietly go -C bench/etcd list -m || fail "etcd needs Go 1.21 or newer (https://go.dev/dl)"
+  if [[ " $* " != *" --no-etcd "* ]]; then
+    command -v go >/dev/null || ensure_packages golang-go
+    quietly go -C bench/etcd list -m || fail "etcd needs Go 1.21 or newer (https://go.dev/dl)"
+  fi
   build_all bench
   lock
   if [[ -z ${KVCLUSTER_BIN_DIR-} ]]; then
