@@ -23,6 +23,7 @@ nav:
   - Start:
       - index.md
       - Quick start: quickstart.md
+      - What happens in a failure: failures.md
       - Installation: installation.md
       - When to choose kvcluster: choosing.md
       - Roadmap: roadmap.md

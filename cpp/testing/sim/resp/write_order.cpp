@@ -109,7 +109,7 @@ Duration WriteOrder::longest_delay(const Write& write, Instant begin, Instant un
   return longest;
 }
 
-// The quotations are from guarantees.md. Three of its exceptions need no clause. The simulator has
+// The quotations are from protocol.md. Three of its exceptions need no clause. The simulator has
 // no proxy and no Unix socket, and Absence::served omits the idle time that restarted voters
 // forget.
 std::optional<std::string> WriteOrder::why_forbidden(const Write& write) const {
@@ -122,18 +122,18 @@ std::optional<std::string> WriteOrder::why_forbidden(const Write& write) const {
   const bool was_readable_in_time = readable_at < hang_up_arrived_at;
   const bool was_forwarded_late = write.forwarded_at > hang_up_arrived_at;
 
-  // "After a long absence, the node drops the write even if it sees no hang-up."
+  // "After a proxy's move or a long absence, an old write cannot overtake a later one."
   const Duration absence = absence_at_hang_up(write);
   if (absence > outages.absence_limit() + kOrderTolerance)
     return fmt::format("its node was away for {} ms", in_millis(absence));
 
-  // "The node does not see the hang-up, and has no long absence."
+  // "A node drops a delayed write only if it sees that the client has hung up."
   if (hang_up_arrived_at == Instant::max()) return std::nullopt;
 
   // The client's kernel still had the write and the hang-up when an outage of the node ended. If
   // the node still heard a majority, the fault was one of "the path between the client and its
-  // node". "TCP retransmits the write more than twice the outage's length, plus two seconds, after
-  // its end."
+  // node". "TCP retransmits the write after the node has stopped waiting for hang-ups", which is
+  // the end of the retransmission window.
   const Duration min_outage =
       std::max(Outages::kMinOutage, world_.profile.replica.raft.heartbeat_interval * 5 / 2);
   const std::optional<Instant> resent_at = write.stream->retransmitted_at(write.element);
@@ -152,8 +152,8 @@ std::optional<std::string> WriteOrder::why_forbidden(const Write& write) const {
   // "A fault affects only the path between the client and its node." Only the time after the
   // write's arrival counts.
   Instant delayed_from = arrived_at;
-  // "The hang-up has arrived over two round trips after the write." A delay therefore counts from
-  // the write's last step before the hang-up arrived.
+  // "The node learns of the hang-up too late." A delay therefore counts from the write's last
+  // step before the hang-up arrived.
   if (was_readable_in_time) delayed_from = std::max(readable_at, write.forwarded_in_time_at);
 
   // "The delay has another cause", or "the cluster has only one voter", which is never silent.

@@ -2,7 +2,7 @@
 //
 // Each client appends increasing numbers to its own list, so the list shows the order in which its
 // writes were applied. A write that its client gave up on may follow a later one only in the cases
-// that docs/reference/guarantees.md lists under "Abandoned writes".
+// that docs/reference/protocol.md lists under "Abandoned writes".
 //
 // The check must not share a mistake with the nodes. It therefore uses what the clients did, when
 // the network carried each message, and which faults were injected. It never asks what a node has
