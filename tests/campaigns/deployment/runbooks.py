@@ -1,4 +1,4 @@
-"""Reads the procedures that several deployments share, with the prefixes of one deployment."""
+"""Reads the procedures that several deployments share, with the commands of one deployment."""
 
 import re
 from dataclasses import dataclass
@@ -8,34 +8,38 @@ from tests.harness.guide import Guide
 
 BACKUP, UPGRADES = "docs/runbooks/backup.md", "docs/runbooks/upgrades.md"
 _TABLE = re.compile(r"^\| Deployment \|.*\n(?:\|.*\n)+", re.MULTILINE)
-_PLACEHOLDER = re.compile(r"\b(EXEC|RESTART|RUN|START|STOP)\b")
+_PLACEHOLDER = re.compile(r"\b(EXEC|RESTART)\b")
 
 
 @dataclass(frozen=True)
 class Deployment:
-    """A row of the tables of prefixes. Each method returns the commands of one step."""
+    """A row of the tables of prefixes, and the section of the same name on restores.
+
+    Each method returns the commands of one step.
+    """
 
     name: str
-    # The position of this deployment's block in the step that removes the other nodes' data.
-    removal: int
 
     def back_up(self) -> str:
         return self._block(BACKUP, "In a container", 0)
 
     def stop(self) -> str:
-        return self._block(BACKUP, "Start the new cluster", 1)
+        return self._block(BACKUP, self.name, 1)
 
     def restore(self) -> str:
-        return self._block(BACKUP, "Start the new cluster", 2)
+        return self._block(BACKUP, self.name, 2)
 
     def install_recovered(self) -> str:
-        return self._block(BACKUP, "Start the new cluster", 2, variant=2)
+        return self._block(BACKUP, self.name, 2, variant=1)
 
     def remove_other_data(self) -> str:
-        return self._block(BACKUP, "Start the new cluster", 3, self.removal)
+        return self._block(BACKUP, self.name, 3)
 
     def start(self) -> str:
-        return self._block(BACKUP, "Start the new cluster", 5)
+        return self._block(BACKUP, self.name, 4)
+
+    def wait_for_copies(self) -> str:
+        return self._block(BACKUP, self.name, 5)
 
     def restart(self, node: str) -> str:
         """Includes the next step, which waits for the node."""
@@ -57,6 +61,6 @@ class Deployment:
         return _PLACEHOLDER.sub(lambda word: prefixes[word[0]], block)
 
 
-IN_PLACE_OF_REDIS = Deployment("In place of Redis", removal=0)
-THREE_HOSTS = Deployment("Three hosts", removal=1)
-COMPOSE_WITH_TLS = Deployment("Compose with TLS", removal=2)
+IN_PLACE_OF_REDIS = Deployment("In place of Redis")
+THREE_HOSTS = Deployment("Three hosts")
+COMPOSE_WITH_TLS = Deployment("Compose with TLS")

@@ -67,6 +67,7 @@ def test_prefixes_complete_the_shared_procedures(
     for commands in (
         *deployment.back_up().splitlines(),
         deployment.restore(),
+        deployment.wait_for_copies(),
         deployment.restart(service),
         deployment.finish_upgrade(service),
     ):

@@ -27,9 +27,7 @@ COPY_DUMP = f"{CLI} save && docker compose cp redis:/data/dump.rdb saved.rdb"
 BACK_UP = IN_PLACE_OF_REDIS.back_up()
 STOP_AND_RESTORE = f"{IN_PLACE_OF_REDIS.stop()} && {IN_PLACE_OF_REDIS.restore()}"
 REMOVE_OTHERS = IN_PLACE_OF_REDIS.remove_other_data()
-START_RESTORED = (
-    f"{IN_PLACE_OF_REDIS.start()} && docker compose exec redis kvcluster status --wait 5m"
-)
+START_RESTORED = f"{IN_PLACE_OF_REDIS.start()} && {IN_PLACE_OF_REDIS.wait_for_copies()}"
 
 
 def swap(app: Project, appendonly: str = "yes") -> None:
