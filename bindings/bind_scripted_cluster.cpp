@@ -213,7 +213,7 @@ void define_disks(ScriptedClass& type) {
 }  // namespace
 
 void register_scripted_cluster(py::module_& module) {
-  ScriptedClass type(module, "ScriptedCluster", "Real nodes in virtual time.");
+  ScriptedClass type(module, "ScriptedCluster", "Simulated nodes in virtual time.");
   type.attr("WALL_ORIGIN_MS") = sim::kWallOrigin;
   type.def(py::init(&make_cluster), py::arg("seed"), py::arg("members"),
            "Forms a cluster. `members` has the arguments of kvstore for each node.")

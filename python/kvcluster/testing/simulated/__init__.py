@@ -1,4 +1,4 @@
-"""Real nodes and real application code in virtual time. See `SimulatedCluster`.
+"""Simulated nodes and real application code in virtual time. See `SimulatedCluster`.
 
 - `cluster` has the public methods, and `parts` the processes, links and disks behind them.
 - `scheduler` runs one thread at a time, and advances the nodes while all threads wait.

@@ -1,4 +1,4 @@
-"""A cluster of real nodes in virtual time."""
+"""A cluster of simulated nodes in virtual time."""
 
 from __future__ import annotations
 
