@@ -43,6 +43,18 @@ GROUPS = {
     "sentinel": "Sentinel",
     "kvcluster": "kvcluster extensions",
 }
+# The summaries of these groups would only repeat Redis's documentation.
+SYNTAX_ONLY = {
+    "string",
+    "hash",
+    "list",
+    "set",
+    "sorted-set",
+    "stream",
+    "bitmap",
+    "hyperloglog",
+    "geo",
+}
 # On a machine with little memory, --help shows lower values than these.
 UNCAPPED_DEFAULTS = {"--memory-bytes": str(2 << 30), "--max-request-memory-bytes": str(512 << 20)}
 SECONDS_PER_UNIT = {"MICROSECONDS": 1e-6, "MS": 1e-3, "MIN-MAX": 1e-3, "SECONDS": 1}
@@ -81,8 +93,10 @@ def command_lines(docs: Reply) -> Iterator[str]:
         usage = f"**{name.upper()}**"
         if syntax := format_syntax(doc.get("arguments", ()), abbreviate=False):
             usage += f" `{syntax}`"
-        summary = format_prose(text(doc["summary"]))
-        sections[text(doc["group"])] += [f"- {usage}<br>", f"  {summary}"]
+        group = text(doc["group"])
+        if group not in SYNTAX_ONLY:
+            usage += f"<br>\n  {format_prose(text(doc['summary']))}"
+        sections[group].append(f"- {usage}")
     for group, lines in sections.items():
         yield from (f"## {GROUPS[group]}", "", *lines, "")
 

@@ -190,7 +190,7 @@ def test_redis_cli_resp3(port: int) -> None:
 
 def test_redis_cli_help_shows_command_syntax(port: int, repository: Path) -> None:
     page = (repository / "docs/reference/commands.md").read_text()
-    commands = re.findall(r"^- \*\*(\S+)\*\*(?: `(.*)`)?<br>", page, re.MULTILINE)
+    commands = re.findall(r"^- \*\*(\S+)\*\*(?: `(.*)`)?(?:<br>)?$", page, re.MULTILINE)
     output: dict[str, str] = {}
     for group in import_tool(repository, "docs/reference_tables").GROUPS:
         result = run_tool("redis-cli", "-p", str(port), "help", f"@{group}")
