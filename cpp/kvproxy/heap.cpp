@@ -10,7 +10,8 @@ namespace {
 // The highest values that glibc's own adjustment of these thresholds reaches (see mallopt(3)).
 constexpr int kMinMappedBytes = 32 << 20;
 constexpr int kMaxFreeTopBytes = 2 * kMinMappedBytes;
-constexpr Duration kTrimInterval = std::chrono::seconds(1);
+// A busy proxy faults its buffers in again after each trim, which can take 100 ms.
+constexpr Duration kTrimInterval = std::chrono::seconds(5);
 
 }  // namespace
 

@@ -12,7 +12,7 @@ class Heap {
  public:
   Heap();
 
-  // Returns the free pages to the system, at most once a second.
+  // Returns the free pages to the system, unless it has recently done so.
   void tick(Instant now);
 
  private:

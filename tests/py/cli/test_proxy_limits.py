@@ -133,6 +133,17 @@ def test_stalled_readers_are_slowed_down_before_any_is_closed(
     assert anonymous_bytes(proxy.process.pid) < 300 << 20
 
 
+def test_memory_of_large_values_returns(start_cluster: StartCluster, rig: Rig) -> None:
+    _, proxy = start_node_and_proxy(start_cluster, rig)
+    client = rig.stack.enter_context(Connection(proxy.port))
+    assert client.call(["PING"]) == b"PONG"
+    limit = anonymous_bytes(proxy.process.pid) + (2 << 20)
+    value = os.urandom(4_000_000).hex()
+    assert client.call(["SET", "large", value]) == b"OK"
+    assert client.pipeline([["GET", "large"]] * 3) == [value.encode()] * 3
+    wait_until(lambda: anonymous_bytes(proxy.process.pid) < limit, "the return of the memory")
+
+
 def test_full_log_pipe_loses_only_lines(rig: Rig) -> None:
     reader, writer = os.pipe()
     log = rig.stack.enter_context(os.fdopen(reader, "rb"))
