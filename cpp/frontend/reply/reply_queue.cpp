@@ -8,7 +8,7 @@
 namespace kvcluster::frontend {
 namespace {
 
-constexpr std::size_t kInitialRingSize = 2;    // most connections send one command at a time
+constexpr std::size_t kInitialRingSize = 4;    // most connections send one command at a time
 constexpr std::size_t kMaxIdleRingSize = 256;  // a larger ring is freed when empty
 // Larger buffers are freed instead of reused.
 constexpr std::size_t kMaxReusedBufferBytes = 256;
