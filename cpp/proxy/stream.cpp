@@ -15,8 +15,15 @@ namespace {
 constexpr std::size_t kMaxIdleInputBytes = 1024;
 // The longest refusal, that of protected mode, has under a kilobyte.
 constexpr std::size_t kMaxRefusalBytes = 4096;
-// A node announces only output that it holds. This bound guards against a malformed size.
-constexpr std::size_t kMaxReservedOutputBytes = std::size_t{64} << 20U;
+
+// Makes room for the rest of a frame in one step, once a part of it has arrived. The budget does
+// not count spare capacity, but a proxy that is over its budget releases a reply before this size.
+void reserve_rest(Bytes& held, std::uint64_t rest) {
+  constexpr std::size_t kMinHeldBytes = std::size_t{256} << 10U;
+  constexpr std::size_t kMaxGrowth = 32;
+  if (held.size() > std::max<std::uint64_t>(kMinHeldBytes, rest / kMaxGrowth))
+    held.reserve(held.size() + rest);
+}
 
 }  // namespace
 
@@ -102,8 +109,7 @@ Result<wire::FrameKind> Stream::receive(BytesView& bytes, Progress& progress, In
     }
     if (frame_->kind != wire::FrameKind::kOutput) return std::exchange(frame_, std::nullopt)->kind;
     const BytesView part = bytes.substr(0, frame_->output_bytes);
-    if (part.size() < frame_->output_bytes && held_output_.empty() && !is_frame_released_)
-      held_output_.reserve(std::min<std::size_t>(frame_->output_bytes, kMaxReservedOutputBytes));
+    reserve_rest(held_output_, frame_->output_bytes);
     bytes.remove_prefix(part.size());
     frame_->output_bytes -= part.size();
     if (frame_->output_bytes > 0) {

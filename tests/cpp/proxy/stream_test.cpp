@@ -44,7 +44,7 @@ TEST_F(StreamTest, PassesOnOnlyWholeFramesWhereverTheyAreSplit) {
 }
 
 TEST_F(StreamTest, LargeReplyIsCollectedInABufferOfItsSize) {
-  const Bytes reply(1'100'000, 'r');
+  const Bytes reply(1'500'000, 'r');
   const Bytes frame = frame_bytes({.place = answered_to(3)}, reply);
   constexpr std::size_t kReadBytes = 64U << 10U;
   for (std::size_t offset = 0; offset < frame.size(); offset += kReadBytes)
@@ -56,8 +56,9 @@ TEST_F(StreamTest, LargeReplyIsCollectedInABufferOfItsSize) {
 TEST_F(StreamTest, HoldsOnlyTheReceivedPartOfAnAbsurdlyLargeFrame) {
   Bytes bytes;
   wire::encode(wire::StreamFrame{.output_bytes = UINT64_MAX, .place = answered_to(3)}, bytes);
-  ASSERT_TRUE(receive(bytes + "part"));
-  EXPECT_EQ(stream.incomplete_output_bytes(), 4U);
+  const Bytes part(1'000'000, 'r');
+  ASSERT_TRUE(receive(bytes + part) && receive(part));
+  EXPECT_EQ(stream.incomplete_output_bytes(), 2 * part.size());
 }
 
 TEST_F(StreamTest, ResumesWithItsLastStateAndItsOpenTransaction) {
