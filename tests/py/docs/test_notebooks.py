@@ -105,3 +105,15 @@ def test_consensus_cells_can_run_again(
         assert output(cell) == outputs[cell]
     with pytest.raises(ValueError, match=r"run the cell with begin\(2\) first"):
         output(steps[-1])
+
+
+def test_what_if_runs_with_another_seed(
+    repository: Path, kernel: dict[str, Any], capsys: pytest.CaptureFixture[str]
+) -> None:
+    imports, faults, replay, *_ = code_cells(repository, "03_what_if")
+    for cell in (imports, faults.replace("SEED = 1", "SEED = 2"), replay):
+        exec(cell, kernel)
+    other, first, second = re.findall(r"seed (\d): trace hash (\w+)", capsys.readouterr().out)
+    assert (other[0], first[0]) == ("3", "2")
+    assert first == second
+    assert other[1] != first[1]
