@@ -26,7 +26,7 @@ TIMEOUT_MS = 120_000
 ADD_CAPTION = """() => {
   const caption = document.createElement("p");
   caption.id = "caption";
-  caption.style = `margin: 0 -1rem; padding: .6rem 1rem; font-size: 1.25rem; font-weight: 700;
+  caption.style = `margin: 0 -.5rem; padding: .6rem 1rem; font-size: 1.25rem; font-weight: 700;
                    color: white; background: #1d2330`;
   document.body.prepend(caption);
 }"""
@@ -107,8 +107,7 @@ def main(output: Path) -> None:
             executable_path=shutil.which("chromium"),
             args=["--no-sandbox"] if os.geteuid() == 0 else [],
         )
-        # The page is cut off below the table of nodes.
-        page = browser.new_page(viewport={"width": 1240, "height": 825})
+        page = browser.new_page(viewport={"width": 1366, "height": 700})
         page.set_default_timeout(TIMEOUT_MS)
         page.goto(url)
         animation = record_failover(page)

@@ -123,6 +123,10 @@ def test_write_kill_restart_and_equal_checksums(lab: Lab) -> None:
     assert lab.perform("kill", node="leader") == f"node {old} killed"
     state = lab.wait(lambda state: state["leader"] not in (0, old), "another leader")
     assert [node["condition"] for node in state["nodes"] if node["id"] == old] == ["down"]
+    lab.wait(
+        lambda state: any(f"reach node {old} (" in n.get("why", "") for n in state["nodes"]),
+        "a status that names the node without its address",
+    )
     assert lab.post("kill", node=old)[1]["error"] == f"node {old} is down: restart it first"
     assert lab.perform("read", key="greeting") == "greeting = hello"
     assert lab.perform("read", key="nothing") == "nothing not found"

@@ -6,7 +6,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
-from playwright.sync_api import Browser, Locator, Page, expect
+from playwright.sync_api import Browser, Locator, Page, ViewportSize, expect
 
 from kvcluster import Client, NodeStatus, admin
 from kvcluster.testing.waiting import wait_until
@@ -14,6 +14,8 @@ from tests.py.support.lab import LabProcess, running_lab
 from tests.py.support.processes import HANG_SECONDS
 
 CHECKSUMS_EQUAL = re.compile("^all 3 nodes have the same checksum at index")
+# What the browser's toolbars leave of a screen of 1366 by 768 pixels.
+LAPTOP_WINDOW = ViewportSize(width=1366, height=650)
 
 
 @pytest.fixture
@@ -44,7 +46,7 @@ def own_page(lab: LabProcess, chromium: Browser) -> Iterator[Page]:
 
 @contextmanager
 def opened(lab: LabProcess, chromium: Browser, *, expected_error: str = "") -> Iterator[Page]:
-    context = chromium.new_context()
+    context = chromium.new_context(viewport=LAPTOP_WINDOW)
     context.set_default_timeout(HANG_SECONDS * 1000)
     page = context.new_page()
     errors: list[str] = []
@@ -83,6 +85,9 @@ def test_write_survives_failover_and_partition(own_page: Page) -> None:
     expect(page.locator(f"#node-{old}")).to_have_attribute("data-state", "down")
     expect(page.locator("#leader")).to_have_text(re.compile(rf"leader: node [^{old}]"))
     expect(page.locator("#events")).to_contain_text("became LEADER")
+    expect(page.locator("#election")).to_contain_text(re.compile(rf"Node [^{old}] won term"))
+    for part in ("#controls", "#nodes", "#logs", "#election"):
+        expect(page.locator(part)).to_be_in_viewport(ratio=0.99)
 
     page.get_by_role("button", name=f"Restart node {old}").click()
     expect(page.locator(f"#node-{old}")).to_have_attribute("data-state", "follower")
@@ -99,7 +104,7 @@ def test_write_survives_failover_and_partition(own_page: Page) -> None:
     expect(page.locator("#result")).to_have_text("person = Ada")
     expect(page.locator("#verdict")).to_have_text(CHECKSUMS_EQUAL)
     hashes = page.locator('#nodes td[data-field="hash"]').all_inner_texts()
-    assert all(re.fullmatch("[0-9a-f]{16}", digest) for digest in hashes)
+    assert all(re.fullmatch("[0-9a-f]{8}", digest) for digest in hashes)
     assert len(hashes) == 3
     assert len(set(hashes)) == 1
 
@@ -108,12 +113,16 @@ def node_cell(page: Page, node: str, field: str) -> Locator:
     return page.locator(f'#node-{node} [data-field="{field}"]')
 
 
+def node_client(page: Page, node: str) -> Client:
+    return Client([f"127.0.0.1:{node_cell(page, node, 'port').inner_text()}"])
+
+
 def node_statuses(page: Page) -> dict[str, NodeStatus]:
-    """Queries each running node at its address in the node table."""
+    """Queries each running node at its port in the node table."""
     statuses = {}
     for node in page.locator("#nodes tbody th").all_inner_texts():
         if node_cell(page, node, "state").inner_text() != "down":
-            with Client([node_cell(page, node, "address").inner_text()]) as client:
+            with node_client(page, node) as client:
                 statuses[node] = client.status()
     return statuses
 
@@ -128,7 +137,10 @@ def test_panels_match_node_statuses_after_failover(own_page: Page) -> None:
     old = wait_for_leader(page)
     page.get_by_role("button", name="Kill leader").click()
     expect(page.locator("#leader")).to_have_text(re.compile(rf"leader: node [^{old}]"))
-    page.get_by_label("Load").select_option("0")
+    # The menu follows a change from another tab, even while it has the focus.
+    page.get_by_label("Load").focus()
+    page.evaluate("import('./static/api.js').then((api) => api.sendAction('load', { rate: 0 }))")
+    expect(page.get_by_label("Load")).to_have_value("0")
     expect(page.locator("#verdict")).to_have_text(re.compile("^2 of 3 nodes have the same"))
 
     def table_matches_nodes() -> bool:
@@ -180,7 +192,7 @@ def expect_members(page: Page, *nodes: str) -> None:
     """Waits until the page shows these nodes, and checks that they are the cluster's voters."""
     expect(page.locator("#nodes tbody th")).to_have_text(list(nodes))
     expect(page.locator("#diagnostics")).not_to_contain_text("voter")
-    with Client([node_cell(page, wait_for_leader(page), "address").inner_text()]) as client:
+    with node_client(page, wait_for_leader(page)) as client:
         members = [(str(member.id), member.role) for member in admin.members(client)]
     assert members == [(node, "voter") for node in nodes]
 
@@ -233,7 +245,7 @@ def test_recovery_does_not_wait_behind_other_actions(lab: LabProcess, chromium: 
         expect(result).to_have_text("write pending…")
         for _ in range(6):  # The browser's limit on connections.
             click(page, "Write")
-        expect(result).to_have_text("not sent: the previous write is pending")
+        expect(result).to_have_text("write: not sent, because the previous write is pending")
         click(page, f"Restart node {old}")
         expect(result).to_contain_text("greeting stored")
         expect_members(page, "1", "2", "3")
@@ -259,8 +271,15 @@ def test_default_groups_follow_the_members(tmp_path: Path, chromium: Browser) ->
             expect(page.get_by_label("Groups")).to_have_value(groups)
 
 
+def test_action_works_with_more_tabs_than_connections(page: Page) -> None:
+    # A browser opens six connections. A copy of the script uses them like a tab, and costs less.
+    page.evaluate("Promise.all([1, 2, 3, 4, 5, 6].map((n) => import(`./static/lab.js?${n}`)))")
+    click(page, "Heal")
+    expect(page.locator("#result")).to_have_text("network healed")
+
+
 def test_node_buttons_fit_a_narrow_window(page: Page) -> None:
-    for width in (1200, 800, 400):
+    for width in (1280, 1200, 800, 400):
         page.set_viewport_size({"width": width, "height": 2000})
         for button in page.locator("#node-1 button").all():
             expect(button).to_be_in_viewport(ratio=0.99)

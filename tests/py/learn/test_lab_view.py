@@ -6,6 +6,8 @@ from typing import Any
 import pytest
 
 from kvcluster.client.replies import node_status
+from kvcluster.learn.lab.events import EventList
+from kvcluster.learn.lab.names import NodeNames
 from kvcluster.learn.lab.roster import Roster
 from kvcluster.learn.lab.tail import LogTail
 from kvcluster.learn.lab.terms import MAX_TERMS, TermHistory
@@ -19,6 +21,7 @@ from kvcluster.learn.lab.view import (
     log_columns,
 )
 from kvcluster.learn.lab.workload import HISTORY_SECONDS, WINDOW_SECONDS, Meter
+from kvcluster.process.timeline import Event
 
 
 def peer(id: int, **fields: Any) -> dict[str, Any]:
@@ -75,6 +78,11 @@ def states(view: NodeView, newest: int) -> list[str]:
 def test_entry_states() -> None:
     result = states(node(1, last=4, durable=3, commit=2), newest=5)
     assert result == ["committed", "committed", "durable", "appended", "missing"]
+
+
+def test_first_entry_of_a_term_is_the_noop() -> None:
+    log = node(1, term=2, last=4).json(range(1, 6), {2: 2, 3: 5})["log"]
+    assert [entry["index"] for entry in log if entry["noop"]] == [2]
 
 
 def test_columns_are_the_newest_indices() -> None:
@@ -312,6 +320,53 @@ def test_log_tail_reads_incrementally(tmp_path: Path) -> None:
         log.write((LINE % "formed")[20:] + "not an event\n")
     assert [event.name for event in tail.events()] == ["formed"]
     assert tail.events() == []
+
+
+def election_after(*logged: tuple[int, str, dict[str, int]]) -> str:
+    """Each event is (node, name, fields), and has its name as its message."""
+    events = EventList(0.0, NodeNames())
+    for source, name, fields in logged:
+        events.add_logged(Event(0.0, source, name, name, fields))
+    return str(events.json()["election"])
+
+
+def test_cause_of_an_election_is_the_winners_first_reason() -> None:
+    election = election_after(
+        (3, "election_timeout", {}),
+        (2, "leader_lost", {}),
+        (2, "became_follower", {"peer": 0}),
+        (2, "election_timeout", {}),
+        (2, "became_leader", {"term": 3, "value": 5}),
+    )
+    assert election == "Node 2 won term 3. Cause: leader_lost."
+
+
+def test_cause_ends_when_the_node_follows_a_leader() -> None:
+    election = election_after(
+        (2, "leader_lost", {}),
+        (2, "became_follower", {"peer": 3}),
+        (2, "election_timeout", {}),
+        (2, "became_leader", {"term": 4, "value": 5}),
+        (3, "became_leader", {"term": 3, "value": 4}),  # This log was read later.
+    )
+    assert election == "Node 2 won term 4. Cause: election_timeout."
+
+
+@pytest.mark.parametrize(
+    ("message", "shown"),
+    [
+        ("cannot reach node 4 at 127.0.0.1:44 (refused)", "cannot reach node 4 (refused)"),
+        ("127.0.0.1:1: no leader; 127.0.0.1:22: refused", "node 1: no leader; node 2: refused"),
+        ("127.0.0.1:11 is unknown", "127.0.0.1:11 is unknown"),
+    ],
+)
+def test_messages_name_nodes_instead_of_addresses(message: str, shown: str) -> None:
+    status = node(1, members=(peer(2, peer_address="127.0.0.1:22"),)).status
+    assert status is not None
+    names = NodeNames()
+    names.add(1, "127.0.0.1:1")
+    names.update(status)
+    assert names.apply(message) == shown
 
 
 @pytest.mark.parametrize("name", ["index.html", "lab.css", "lab.js", "topology.js"])

@@ -12,12 +12,14 @@ import pytest
 
 from tests.py.support.repository import ROOT
 
-# Drawing the charts stalls the link proxy, which must not cause an election.
+# Drawing the charts stalls the link proxy, which must not cause an election. A write must
+# outlast an outage that a slow browser ends.
 PATIENT_COMMAND = """
 from unittest.mock import patch
 from kvcluster.cli import main
-from tests.py.support.clusters import PatientCluster
-with patch("kvcluster.learn.lab.serve.LocalCluster", PatientCluster):
+from tests.py.support import clusters, processes
+clusters.CALL_SECONDS = 3 * processes.HANG_SECONDS
+with patch("kvcluster.learn.lab.serve.LocalCluster", clusters.PatientCluster):
     main()
 """
 

@@ -8,7 +8,6 @@
 import asyncio
 import json
 import secrets
-import time
 from collections.abc import AsyncIterator
 from contextlib import aclosing, asynccontextmanager
 from dataclasses import dataclass
@@ -18,7 +17,7 @@ from starlette.applications import Starlette
 from starlette.datastructures import MutableHeaders
 from starlette.middleware import Middleware
 from starlette.requests import Request
-from starlette.responses import FileResponse, JSONResponse, Response, StreamingResponse
+from starlette.responses import FileResponse, JSONResponse, Response
 from starlette.routing import Mount, Route
 from starlette.staticfiles import StaticFiles
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
@@ -28,8 +27,6 @@ from kvcluster.learn.lab.charts import ChartProcess
 from kvcluster.learn.lab.controller import Controller
 
 _STATIC = Path(__file__).parent / "static"
-_UPDATE_SECONDS = 0.1
-_KEEP_ALIVE_SECONDS = 10.0
 _MAX_BODY_BYTES = 128 * 1024
 _MIN_CHART_WIDTH, _MAX_CHART_WIDTH = 200, 8000
 _SECURITY_HEADERS = {
@@ -127,16 +124,6 @@ def create_app(controller: Controller, token: str, port: int) -> Starlette:
     async def state(request: Request) -> Response:
         return JSONResponse(controller.json())
 
-    async def updates() -> AsyncIterator[str]:
-        yield "retry: 1000\n\n"
-        sent, sent_at = "", 0.0
-        while True:
-            current = json.dumps(controller.json(), separators=(",", ":"))
-            if current != sent or time.monotonic() - sent_at > _KEEP_ALIVE_SECONDS:
-                yield f"data: {current}\n\n"
-                sent, sent_at = current, time.monotonic()
-            await asyncio.sleep(_UPDATE_SECONDS)
-
     async def act(request: Request) -> Response:
         if request.headers.get("content-type") != "application/json":
             return JSONResponse({"error": "Content-Type must be application/json"}, 415)
@@ -148,9 +135,9 @@ def create_app(controller: Controller, token: str, port: int) -> Starlette:
         try:
             return JSONResponse({"done": await controller.perform(**json.loads(body))})
         except Timeout as error:
-            return JSONResponse({"error": str(error)}, 504)
+            return JSONResponse({"error": controller.names.apply(str(error))}, 504)
         except KvError as error:
-            return JSONResponse({"error": f"failed: {error}"}, 503)
+            return JSONResponse({"error": controller.names.apply(f"failed: {error}")}, 503)
         except (ValueError, KeyError, TypeError, AttributeError) as error:
             return JSONResponse({"error": str(error)}, 400)
 
@@ -158,7 +145,6 @@ def create_app(controller: Controller, token: str, port: int) -> Starlette:
         Route("/", lambda _: FileResponse(_STATIC / "index.html")),
         Route("/state", state),
         Route("/charts", charts),
-        Route("/events", lambda _: StreamingResponse(updates(), media_type="text/event-stream")),
         Route("/act", act, methods=["POST"]),
         Mount("/static", StaticFiles(directory=_STATIC)),
     ]

@@ -19,7 +19,7 @@ from kvcluster.charts import render
 from kvcluster.learn.lab.workload import HISTORY_SECONDS
 
 _POINTS_PER_INCH = 72  # The page shows one point of the SVG as one pixel.
-_HEIGHT = 290
+_HEIGHT = 180
 _MAX_CHART_BYTES = 16 * 1024 * 1024
 
 
@@ -64,7 +64,7 @@ def draw(history: Sequence[dict[str, Any]], markers: Sequence[dict[str, Any]], w
     end = max([HISTORY_SECONDS, *(sample["at"] for sample in history)])
     start = end - HISTORY_SECONDS
     figure = Figure(figsize=(width / _POINTS_PER_INCH, _HEIGHT / _POINTS_PER_INCH), frameon=False)
-    margins = {"left": 62 / width, "right": 1 - 28 / width, "top": 0.96, "bottom": 0.13}
+    margins = {"left": 50 / width, "right": 1 - 14 / width, "top": 0.97, "bottom": 0.17}
     rate, latency = figure.subplots(2, sharex=True, gridspec_kw=margins)
     times = [sample["at"] - 0.5 for sample in history]  # A sample covers the second before `at`.
     for axes, name in ((rate, "per_second"), (latency, "p50_ms"), (latency, "p99_ms")):

@@ -6,11 +6,14 @@ import itertools
 import time
 from collections import deque
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Sequence
+from dataclasses import replace
 from typing import Any
 
 from kvcluster.asyncio import Client
 from kvcluster.client.replies import NodeStatus, members
 from kvcluster.learn.lab import view
+from kvcluster.learn.lab.events import MAX_EVENTS, EventList
+from kvcluster.learn.lab.names import NodeNames
 from kvcluster.learn.lab.roster import Roster
 from kvcluster.learn.lab.tail import LogTail
 from kvcluster.learn.lab.workload import Workload
@@ -18,10 +21,10 @@ from kvcluster.testing.local_cluster import LocalCluster
 from kvcluster.testing.samples import Sample, follow_node
 
 _LOG_POLL_SECONDS = 0.2
-_MAX_EVENTS = 200
 _MAX_NODES = 9
-# A node without a majority logs these several times a second, as it does the pre-votes.
-_RETRY_EVENTS = {"election_timeout", "pre_candidate", "vote_refused", "became_follower"}
+# These wait for a majority. A browser opens only six connections to a server for all its tabs, so
+# many waiting requests would hold up the action that ends the outage.
+_SLOW_ACTIONS = {"write", "read", "remove"}
 
 
 class Controller:
@@ -29,13 +32,17 @@ class Controller:
 
     It calls only those methods of `LocalCluster` that return without waiting for a majority, so
     no action waits behind another.
+
+    Attributes:
+        names: Names the nodes in messages for the user.
     """
 
     def __init__(self, cluster: LocalCluster) -> None:
+        self.names = NodeNames()
         self._cluster = cluster
         self._client = cluster.async_client()
-        self._start_time = cluster.timeline()[0].time
-        self._monotonic_start = time.monotonic() - (time.time() - self._start_time)
+        start_time = cluster.timeline()[0].time
+        self._monotonic_start = time.monotonic() - (time.time() - start_time)
         self._workload = Workload(self._client, clock=self._elapsed)
         self._roster = Roster(cluster.ids)
         self._nodes: dict[int, view.NodeView] = {}
@@ -43,11 +50,9 @@ class Controller:
         self._logs: list[LogTail] = []
         self._paused: set[int] = set()
         self._cut_links: list[tuple[int, int]] = []
-        self._events: deque[view.Json] = deque(maxlen=_MAX_EVENTS)
-        self._event_numbers = itertools.count()
-        self._shown_retries: set[tuple[object, ...]] = set()  # Since the last action.
-        self._markers: deque[view.Json] = deque(maxlen=_MAX_EVENTS)
-        self._term_starts: dict[int, int] = {}
+        self._events = EventList(start_time, self.names)
+        self._markers: deque[view.Json] = deque(maxlen=MAX_EVENTS)
+        self._pending_actions: set[str] = set()
 
     @contextlib.asynccontextmanager
     async def running(self) -> AsyncIterator[None]:
@@ -77,14 +82,14 @@ class Controller:
         view.advance_leader(nodes)
         columns = view.log_columns(nodes)
         return {
-            "nodes": [node.json(columns, self._term_starts) for node in nodes],
+            "nodes": [node.json(columns, self._events.term_starts) for node in nodes],
             "log_columns": columns,
             "leader": view.leader_id(nodes),
             "links": view.links(nodes, self._cut_links),
             "verdict": view.compare_checksums(nodes),
             "load": self._workload.json(),
-            "events": list(self._events),
             "markers": list(self._markers),
+            **self._events.json(),
         }
 
     async def perform(self, action: str, **arguments: Any) -> str:
@@ -110,7 +115,14 @@ class Controller:
         if action not in actions:
             raise ValueError(f"unknown action: {action}")
         self._cluster.dismiss_failures()  # The page shows a failed node as down.
-        return await actions[action](**arguments)
+        if action in self._pending_actions:
+            raise ValueError(f"not sent, because the previous {action} is pending")
+        if action in _SLOW_ACTIONS:
+            self._pending_actions.add(action)
+        try:
+            return await actions[action](**arguments)
+        finally:
+            self._pending_actions.discard(action)
 
     async def _kill(self, node: int | str) -> str:
         node = self._require_running(self._require_leader() if node == "leader" else node)
@@ -195,12 +207,15 @@ class Controller:
     def _monitor(self, node: int) -> None:
         address = self._cluster.address(node)
         node_view = self._nodes[node] = view.NodeView(node, address)
+        self.names.add(node, address)
 
         def on_sample(sample: Sample) -> None:
             if sample.status is None:
                 node_view.condition = "unresponsive"
             elif node not in self._paused and not self._is_down(node):
-                node_view.update(sample.status)
+                self.names.update(sample.status)
+                message = self.names.apply(sample.status.message)
+                node_view.update(replace(sample.status, message=message))
                 node_view.condition = "running"
                 self._follow_members(sample.status)
 
@@ -215,7 +230,7 @@ class Controller:
             if role is None and node in before:
                 self._discard(node)
             elif role == "voter" and before.get(node) != role:
-                self._add_event(f"node {node} joined the cluster", node, time.time())
+                self._events.add(f"node {node} joined the cluster", node, time.time())
 
     def _discard(self, node: int) -> None:
         """Ends a node that is not a member. A paused or isolated one would not exit by itself."""
@@ -225,20 +240,12 @@ class Controller:
         self._cluster.discard_node(node)
         self._paused.discard(node)
         self._cut_links = [link for link in self._cut_links if node not in link]
-        self._add_event(f"node {node} left the cluster", node, time.time())
+        self._events.add(f"node {node} left the cluster", node, time.time())
 
     async def _read_logs(self) -> None:
         while True:
             for event in sorted(event for log in self._logs for event in log.events()):
-                if event.name in _RETRY_EVENTS or event.fields.get("detail") == "pre-vote":
-                    retry = (event.node, event.name, event.term, event.fields.get("peer"))
-                    if retry in self._shown_retries:
-                        continue
-                    self._shown_retries.add(retry)
-                self._add_event(event.message, event.node, event.time)
-                if event.name == "became_leader" and event.term:
-                    # The value is the leader's last index before it appends its no-op.
-                    self._term_starts[event.term] = int(event.fields["value"]) + 1
+                self._events.add_logged(event)
             await asyncio.sleep(_LOG_POLL_SECONDS)
 
     def _elapsed(self) -> float:
@@ -251,14 +258,8 @@ class Controller:
         start = time.time()
         marker = {"at": round(self._elapsed(), 3), "label": label, "fault": fault}
         yield message
-        self._add_event(message, 0, start)
+        self._events.add_action(message, start)
         self._markers.append(marker)
-        self._shown_retries.clear()
-
-    def _add_event(self, text: str, node: int, wall_time: float) -> None:
-        """Appends to the event list. Node 0 denotes a user action."""
-        number, at = next(self._event_numbers), round(wall_time - self._start_time, 3)
-        self._events.append({"number": number, "at": at, "node": node, "text": text})
 
     def _is_down(self, node: int) -> bool:
         return node not in self._cluster.ids or self._cluster.exit_code(node) is not None

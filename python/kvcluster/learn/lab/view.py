@@ -10,9 +10,9 @@ from kvcluster.learn.lab.terms import TermHistory
 
 Json: TypeAlias = dict[str, Any]
 
-LOG_COLUMNS = 24
+LOG_COLUMNS = 18
 _MIN_TAIL_COLUMNS = 8
-_CHECKSUM_DIGITS = 16
+_CHECKSUM_DIGITS = 8
 
 
 @dataclass(slots=True)
@@ -40,13 +40,14 @@ class NodeView:
 
     def json(self, columns: Sequence[int], term_starts: Mapping[int, int]) -> Json:
         """Returns the node's JSON. See `log_columns` and `TermHistory.term_at`."""
-        result: Json = {"id": self.id, "address": self.address, "condition": self.condition}
-        result["membership"] = self.membership
+        result: Json = {"id": self.id, "condition": self.condition}
+        result |= {"port": int(self.address.rpartition(":")[2]), "membership": self.membership}
         status = self.status
         if status is None:
             return result | {"role": "", "log": []}
         durable = int(mapping(status.fields["raft"])["durable_index"])
         state = mapping(status.fields["state"])
+        terms = {index: self.terms.term_at(index, term_starts) for index in columns}
         return result | {
             "role": status.role if status.phase == "serving" else status.phase,
             "ready": status.is_leader,
@@ -63,10 +64,11 @@ class NodeView:
             "log": [
                 {
                     "index": index,
-                    "term": self.terms.term_at(index, term_starts),
+                    "term": term,
                     "state": _entry_state(index, status.last_index, durable, status.commit_index),
+                    "noop": term is not None and term_starts.get(term) == index,
                 }
-                for index in columns
+                for index, term in terms.items()
             ],
         }
 

@@ -4,6 +4,7 @@ import { byId } from "./dom.js";
 
 let leader = 0;
 let followers = [];
+let pendingLoadChanges = 0;
 
 function onSubmit(id, handler) {
   byId(id).addEventListener("submit", (event) => {
@@ -32,8 +33,10 @@ export function initControls() {
   byId("read").addEventListener("click", () => {
     sendAction("read", { key: byId("write").elements.key.value });
   });
-  byId("load").addEventListener("change", (event) => {
-    sendAction("load", { rate: Number(event.target.value) });
+  byId("load").addEventListener("change", async (event) => {
+    pendingLoadChanges += 1;
+    await sendAction("load", { rate: Number(event.target.value) });
+    pendingLoadChanges -= 1;
   });
   onSubmit("load", () => {});
   onSubmit("partition", (form) => {
@@ -58,6 +61,8 @@ export function renderControls(state) {
   byId("partition").elements.groups.defaultValue = ids.length === 1 ? "" : groups;
   byId("kill-leader").disabled = !leader;
   byId("isolate-leader").disabled = !leader || followers.length === 0;
-  const rate = byId("load").elements.rate;
-  if (document.activeElement !== rate) rate.value = String(state.load.rate);
+  // Another tab may have changed the load. A needless assignment would disturb the open menu.
+  const menu = byId("load").elements.rate;
+  const rate = String(state.load.rate);
+  if (pendingLoadChanges === 0 && menu.value !== rate) menu.value = rate;
 }

@@ -9,8 +9,8 @@ export function renderEvents(events) {
   for (const event of events) {
     if (event.number <= lastNumber) continue;
     lastNumber = event.number;
-    const item = addHtml(list, "li", { class: event.node ? "" : "action", "data-at": event.at });
-    addHtml(item, "time", {}, `${event.at.toFixed(3)} s`);
+    const item = addHtml(list, "li", { class: event.kind, "data-at": event.at });
+    addHtml(item, "time", {}, event.at.toFixed(3));
     addHtml(item, "span", {}, event.node ? `node ${event.node}` : "user");
     addHtml(item, "span", {}, event.text);
     // The server polls the node logs, so events can arrive out of order.

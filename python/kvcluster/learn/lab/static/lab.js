@@ -1,4 +1,4 @@
-// Entry point. Renders each state that the server sends.
+// Entry point. Polls the server's state and renders it.
 import { renderCharts } from "./charts.js";
 import { initControls, renderControls } from "./controls.js";
 import { byId, fillFields } from "./dom.js";
@@ -6,6 +6,9 @@ import { renderEvents } from "./events.js";
 import { renderLogs } from "./logs.js";
 import { renderNodes } from "./nodes.js";
 import { renderTopology } from "./topology.js";
+
+const POLL_MS = 100;
+const RETRY_MS = 1000;
 
 function render(state) {
   byId("leader").textContent = state.leader ? `leader: node ${state.leader}` : "no leader";
@@ -19,6 +22,7 @@ function render(state) {
   renderNodes(state.nodes);
   renderLogs(state.nodes, state.log_columns);
   renderEvents(state.events);
+  byId("election").textContent = state.election;
 }
 
 function renderConnection(connected) {
@@ -27,16 +31,29 @@ function renderConnection(connected) {
   for (const control of document.querySelectorAll("button, input, select")) {
     control.disabled = !connected;
   }
-  if (!connected) cancelAnimationFrame(frame);
+}
+
+// Returns the state as JSON text, or "" if the lab has stopped.
+async function fetchState() {
+  try {
+    const response = await fetch("state");
+    return response.status === 200 ? await response.text() : "";
+  } catch {
+    return "";
+  }
+}
+
+// An event stream would occupy one of the six connections that a browser opens for all its tabs.
+let shown = null;
+async function poll() {
+  const state = await fetchState();
+  // A hidden tab gets no animation frames, and therefore stops polling.
+  setTimeout(() => requestAnimationFrame(poll), state ? POLL_MS : RETRY_MS);
+  if (state === shown) return;
+  if (!state || !shown) renderConnection(state !== "");
+  shown = state;
+  if (state) render(JSON.parse(state));
 }
 
 initControls();
-const source = new EventSource("events");
-source.onopen = () => renderConnection(true);
-source.onerror = () => renderConnection(false);
-// Render only the latest state in each frame, so that a slow browser does not fall behind.
-let frame = 0;
-source.onmessage = (message) => {
-  cancelAnimationFrame(frame);
-  frame = requestAnimationFrame(() => render(JSON.parse(message.data)));
-};
+poll();

@@ -4,13 +4,14 @@ import { addHtml, byId } from "./dom.js";
 const TERM_COLORS = 7;
 const STATE_NAMES = { committed: "committed", durable: "on disk", appended: "in memory" };
 
-function addEntry(row, { index, term, state }) {
+function addEntry(row, { index, term, state, noop }) {
   const missing = state === "missing";
   const description = missing ? "missing" : `term ${term ?? "unknown"}, ${STATE_NAMES[state]}`;
   addHtml(addHtml(row, "td"), "span", {
-    class: `entry ${state}`,
+    class: `entry ${state}${noop ? " noop" : ""}`,
     role: "img",
-    "aria-label": description,
+    "aria-label": noop ? `${description}, no-op` : description,
+    title: `Entry ${index}: ${description}`,
     "data-index": index,
     "data-color": term === null ? "" : term % TERM_COLORS,
   }, missing ? "" : term ?? "?");
@@ -19,7 +20,7 @@ function addEntry(row, { index, term, state }) {
 export function renderLogs(nodes, columns) {
   const table = byId("logs");
   const addGapBefore = (row, i) => {
-    if (i > 0 && columns[i] > columns[i - 1] + 1) addHtml(row, "td", { class: "gap" }, "…");
+    if (i > 0 && columns[i] > columns[i - 1] + 1) addHtml(row, "td", { class: "gap", title: "Indices omitted" }, "…");
   };
   table.replaceChildren();
   const header = table.createTHead().insertRow();

@@ -43,16 +43,15 @@ function updateButton(button, label, id, { disabled = false } = {}) {
 function renderDiagnostics(nodes) {
   const list = byId("diagnostics");
   list.replaceChildren();
+  const stale = nodes.filter(({ condition }) => condition !== "running")
+    .map(({ id, condition }) => `Node ${id} is ${condition}.`).join(" ");
+  if (stale) addHtml(list, "li", {}, `${stale} Italics show the last known state.`);
   for (const { id, condition, membership, leader, why } of nodes) {
     if (membership !== "voter") {
       const change = membership === "outgoing" ? "is being removed" : "is not a voter yet";
       addHtml(list, "li", {}, `Node ${id} ${change}.`);
     }
-    if (condition !== "running") {
-      addHtml(list, "li", {}, `Node ${id} is ${condition}. Its last known state is shown.`);
-    } else if (!leader) {
-      addHtml(list, "li", {}, `Node ${id}: ${why}`);
-    }
+    if (condition === "running" && !leader) addHtml(list, "li", {}, `Node ${id}: ${why}`);
   }
 }
 

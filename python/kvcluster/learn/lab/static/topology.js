@@ -1,9 +1,9 @@
 // Draws the nodes, their links and the packets that the leader sends.
 import { addSvg, byId } from "./dom.js";
 
-const WIDTH = 380;
-const HEIGHT = 330;
-const NODE_RADIUS = 50;
+const WIDTH = 250;
+const HEIGHT = 216;
+const NODE_RADIUS = 35;
 const MAX_PACKETS = 40;
 const PACKET_TRAVEL_MS = 350;
 const reducedMotion = window.matchMedia("(prefers-reduced-motion: reduce)");
@@ -11,7 +11,7 @@ const diagram = { nodes: new Map(), links: new Map(), svg: null, lastIndex: 0, i
 
 // Places the nodes on a circle that grows with the cluster.
 function layOut(nodes) {
-  const radius = Math.max(135, 27 * nodes.length);
+  const radius = Math.max(92, 19 * nodes.length);
   return new Map(nodes.map((node, i) => {
     const angle = (2 * Math.PI * i) / nodes.length;
     return [node.id, { x: radius * Math.sin(angle), y: -radius * Math.cos(angle) }];
@@ -46,8 +46,8 @@ function build(state) {
     const transform = `translate(${position.x} ${position.y})`;
     const group = addSvg(svg, "g", { class: "node", transform });
     addSvg(group, "circle", { r: NODE_RADIUS });
-    addSvg(group, "text", { class: "id", y: -12 }, `Node ${id}`);
-    const lines = [7, 23].map((y) => addSvg(group, "text", { y }));
+    addSvg(group, "text", { class: "id", y: -9 }, `Node ${id}`);
+    const lines = [6, 20].map((y) => addSvg(group, "text", { y }));
     diagram.nodes.set(id, { group, lines, position });
   }
 }
