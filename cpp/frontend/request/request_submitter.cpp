@@ -31,8 +31,10 @@ void RequestSubmitter::send(const kv::Reply& reply) {
 }
 
 // Neither an overload nor a client's KV.MININDEX is a reason for all streams to leave this node.
+// A node that redirects without having a leader has been removed from the cluster.
 void RequestSubmitter::report_outage(BytesView error, LimitKind limit) {
-  if (stream_ == nullptr || limit != LimitKind::kNone || !is_retryable(error)) return;
+  if (stream_ == nullptr || limit != LimitKind::kNone) return;
+  if (!is_retryable(error) && !(error.starts_with("MOVED ") && view_.leader() == kNoNode)) return;
   const kv::StateMachine* const state = view_.state();
   if (state == nullptr || client_.min_index <= state->applied()) stream_->on_outage();
 }

@@ -108,7 +108,7 @@ bool CheckedConnection::may_fail(const Words& command, const Response& response)
   // The proxy passes the errors of an outage on if it has no other node. In a transaction, such an
   // error aborts EXEC.
   return (frontend::is_retryable(text) || response.is_error("UNCERTAIN") ||
-          response.is_error("EXECABORT")) &&
+          response.is_error("MOVED") || response.is_error("EXECABORT")) &&
          service_.steady_at() < now() - ServiceRecord::kInterval;
 }
 
