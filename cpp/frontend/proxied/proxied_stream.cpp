@@ -142,7 +142,12 @@ void ProxiedStream::on_outage() {
   framer_.announce_outage();
 }
 
+// This node may refuse a part of a transaction that an earlier node has applied. Only its EXEC
+// shows whether the client may see that error.
 void ProxiedStream::send_frame() {
+  if (client_.transaction.active() && client_.transaction.failed() && span_.end() < hello_.sent &&
+      !framer_.has_ended())
+    return;
   if (!framer_.has_ended())
     recorder_.update_header(!resumption_ || resumption_->has_restored_state());
   wire::StreamFrame& header = framer_.header();

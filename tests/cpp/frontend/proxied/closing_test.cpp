@@ -128,6 +128,15 @@ TEST_F(Closing, AppliedWriteIsNeverReportedAsRefused) {
   }
 }
 
+TEST_F(Closing, AppliedTransactionIsNeverReportedAsRefused) {
+  Proxied& user = open("ACL SETUSER ann +incr +multi +exec; AUTH ann pw");
+  lose(user, "MULTI; INCR k; EXEC");
+  call("ACL SETUSER ann -incr");
+  EXPECT_THAT(move(user), ::testing::Not(::testing::HasSubstr("NOPERM")));
+  expect_end(user, FrameKind::kEnd);
+  EXPECT_EQ(call("GET k"), "1");
+}
+
 TEST_F(Closing, StreamEndsInARestoredCluster) {
   Proxied& user = open();
   send(user, "INCR k");
