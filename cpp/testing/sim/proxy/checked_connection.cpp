@@ -17,7 +17,7 @@ constexpr Duration kNoticeTime = std::chrono::seconds(2);
 
 }  // namespace
 
-CheckedConnection::CheckedConnection(const World& world, const ServiceRecord& service,
+CheckedConnection::CheckedConnection(const World& world, ServiceRecord& service,
                                      const SimulatedProxy& proxy, const RespClient& client,
                                      std::shared_ptr<SimulatedProxy::Connection> end)
     : world_(world),
@@ -113,6 +113,8 @@ bool CheckedConnection::may_fail(const Words& command, const Response& response)
 }
 
 void CheckedConnection::check(const Words& command, const Response& response) const {
+  // The cause may be newer than the last sample.
+  if (response.reply ? !response.ok() : !client_.is_open()) service_.sample(proxy_);
   if (!response.reply && !client_.is_open() && !may_close()) {
     client_.report(Check::kProxy, "its connection was closed, although it had reached no limit");
   } else if (response.reply && !response.ok() && !may_fail(command, response)) {

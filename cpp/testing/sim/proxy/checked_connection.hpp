@@ -15,7 +15,7 @@ namespace kvcluster::sim {
 
 class CheckedConnection {
  public:
-  CheckedConnection(const World& world, const ServiceRecord& service, const SimulatedProxy& proxy,
+  CheckedConnection(const World& world, ServiceRecord& service, const SimulatedProxy& proxy,
                     const RespClient& client, std::shared_ptr<SimulatedProxy::Connection> end);
 
   // These enclose each pipeline.
@@ -47,7 +47,7 @@ class CheckedConnection {
   [[nodiscard]] bool may_fail(const Words& command, const Response& response) const;
 
   const World& world_;
-  const ServiceRecord& service_;
+  ServiceRecord& service_;
   const SimulatedProxy& proxy_;
   const RespClient& client_;
   std::shared_ptr<SimulatedProxy::Connection> end_;
