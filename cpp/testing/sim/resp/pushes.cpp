@@ -41,7 +41,10 @@ bool may_delay_invalidation(const World& world, Host& host, Instant sent) {
 bool may_unsubscribe_early(const World& world, Host& host, Instant sent) {
   const replica::Options& options = world.profile.replica;
   const Duration max_wait = std::min(options.election_wait, options.request_timeout) * 9 / 10;
-  return world.profile.short_leader_wait[host.id()] || world.scheduler.now() - sent >= max_wait ||
+  const frontend::NodeView& view = host.frontend().clients().parts().view;
+  const bool has_waited = view.now() >= view.service().election_deadline();
+  return has_waited || world.profile.short_leader_wait[host.id()] ||
+         world.scheduler.now() - sent >= max_wait ||
          host.frontend().may_have_been_unavailable(sent);
 }
 
