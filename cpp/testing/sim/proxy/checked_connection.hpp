@@ -36,6 +36,10 @@ class CheckedConnection {
   }
   // Returns true if the configuration or the feature level keeps it from moving.
   [[nodiscard]] bool is_unprotected() const;
+  // Returns true if the next node only gives it its replies in flight, and then closes it.
+  [[nodiscard]] bool is_ending_after_move() const {
+    return is_unprotected() && end_->replier_attached_at() > sent_at_;
+  }
   // Returns true if the proxy may have passed data on without keeping it.
   [[nodiscard]] bool has_exceeded_memory() const;
 

@@ -35,7 +35,10 @@ class CacheConnection : public Application {
 
   void on_push(const Response& push) override {
     ++cache_->invalidations;
-    if (!is_receiver() || !invalidate(cache_->values, push)) Application::on_push(push);
+    // A stopping node has forgotten the REDIRECT, and empties the cache with the reply to a write.
+    const bool is_flush = Response{push.items().back()}.is_nil();
+    if (!(is_receiver() || is_flush) || !invalidate(cache_->values, push))
+      Application::on_push(push);
   }
 
   void on_idle() override {
@@ -148,6 +151,7 @@ class CachingClient final : public CacheConnection {
     // Only whole frames keep a reply and its invalidation together.
     const bool has_frames = connection.end().is_stream() && !connection.has_exceeded_memory();
     if (value && is_receiver() && host != nullptr && has_frames &&
+        !connection.is_ending_after_move() &&
         !may_delay_invalidation(context_.world, *host, connection.replier_asked_at()))
       check_at_least(*value, "its own write");
   }

@@ -71,7 +71,7 @@ class SubscribingClient final : public Application {
       if (command[0] == each.kind + "SUBSCRIBE") begin(each, latest);
       if (command[0] == each.kind + "UNSUBSCRIBE") end(each, latest);
     }
-    check_confirmation(command, response);
+    if (!context_.connection.is_ending_after_move()) check_confirmation(command, response);
   }
 
   void on_push(const Response& push) override {
