@@ -127,7 +127,12 @@ void NodeChooser::leave_failed_node(NodeIndex current, Instant now, LogLines& lo
 void NodeChooser::leave_slow_node(NodeIndex current, Instant now, LogLines& log) {
   if (mutated(Mutant::kSlowNodeKept)) return;
   if (mutated(Mutant::kProxyFleesLoad)) load_ = {};
-  const auto best = best_node({current});
+  // A lossy leader delays the reads of the other nodes more than its own, but its link shows it.
+  std::vector<NodeIndex> excluded = {current};
+  for (NodeIndex node = 0; node < size(); ++node) {
+    if (silences_.late_rounds(node) > silences_.late_rounds(current)) excluded.push_back(node);
+  }
+  const auto best = best_node(excluded);
   std::string_view obstacle;
   if (!best || !is_prompt(*best)) obstacle = "the other nodes are late or not usable too";
   if (is_pinned_) obstacle = "a move would close connections";

@@ -252,6 +252,13 @@ TEST_F(NodeChooserTest, DoesNotLeaveASlowNodeForOneThatHasJustTimedOut) {
   EXPECT_EQ(chooser.node_in_use(), 1);
 }
 
+TEST_F(NodeChooserTest, DoesNotLeaveASlowNodeForOneWithAWorseLink) {
+  start_on_first_node();
+  run({kReady, kFrozen, kReady}, 2 * kProbeInterval);
+  run({kSlow, kReady, kReady}, seconds(1));
+  EXPECT_EQ(chooser.node_in_use(), 2);
+}
+
 TEST_F(NodeChooserTest, StaysWithALoadedNodeAndInASlowCluster) {
   start_on_first_node();
   run({kLoaded, kReady, kReady}, seconds(30));
