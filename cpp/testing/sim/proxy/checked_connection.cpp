@@ -105,11 +105,12 @@ bool CheckedConnection::may_fail(const Words& command, const Response& response)
     return world_.profile.replica.max_pending_requests < replica::Options().max_pending_requests;
   if (text.contains("the reply to this read was lost"))
     return world_.profile.old_version_bytes < Profile().old_version_bytes;
-  // The proxy passes the errors of an outage on if it has no other node. In a transaction, such an
-  // error aborts EXEC.
+  // The proxy passes the errors of an outage on if it has no other node, or is stopping. In a
+  // transaction, such an error aborts EXEC.
   return (frontend::is_retryable(text) || response.is_error("UNCERTAIN") ||
           response.is_error("MOVED") || response.is_error("EXECABORT")) &&
-         service_.steady_at() < now() - ServiceRecord::kInterval;
+         (service_.steady_at() < now() - ServiceRecord::kInterval ||
+          (proxy_.decisions().is_stopping() && !response.is_error("UNCERTAIN")));
 }
 
 void CheckedConnection::check(const Words& command, const Response& response) const {

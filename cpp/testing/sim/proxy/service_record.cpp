@@ -25,12 +25,12 @@ void ServiceRecord::sample(Host& host, bool is_reachable) {
   if (!host.is_serving() || host.repairing()) {
     node.generation = 0;
     node.is_answering = false;
-    node.forgotten = world_.invariants.committed();
     node.ready_since = Instant::max();
     return;
   }
   if (has_restarted) node.forgotten = host.state().applied();
   node.generation = host.generation();
+  node.served_at = now;
   if (host.state().keyspace().level() < kSeventhLevel) old_level_at_ = now;
   if (host.quota().disk_full()) disk_full_at_ = now;
 
@@ -56,9 +56,12 @@ Index ServiceRecord::committed_at(Instant time) const {
   return later == committed_.begin() ? Index{} : std::prev(later)->second;
 }
 
+// A node may fail again just after it has refused a stream.
 bool ServiceRecord::has_any_node_forgotten(Index index) const {
-  return std::ranges::any_of(
-      nodes_, [&](const Node& node) { return node.generation != 0 && node.forgotten > index; });
+  const Instant recently = world_.scheduler.now() - std::chrono::seconds(1);
+  return std::ranges::any_of(nodes_, [&](const Node& node) {
+    return node.served_at >= recently && node.forgotten > index;
+  });
 }
 
 bool ServiceRecord::does_steady_node_remember(Index index) const {

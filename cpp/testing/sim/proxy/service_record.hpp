@@ -47,6 +47,7 @@ class ServiceRecord {
   struct Node {
     std::uint32_t generation = 0;
     Index forgotten;  // the last such entry
+    Instant served_at = Instant::min();
     Instant ready_since = Instant::max();
     bool is_answering = false;
     bool is_steady = false;
