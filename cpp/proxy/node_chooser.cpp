@@ -172,8 +172,11 @@ void NodeChooser::move_to(std::optional<NodeIndex> next, std::string_view reason
   log.push_back(fmt::format("using {} instead of {}, which {}", target, name(*in_use_), reason));
   history_.add(fmt::format("moved to {} from {}, which {}", target, name(*in_use_), reason), now);
   const Node& left = nodes_[*in_use_];
-  if (left.is_stalled || is_slow(*in_use_) || !left.has_answer())
+  // If the next node has just been silent too, the fault was probably in the proxy's own network.
+  const bool is_alone = next && nodes_[*next].doubtful_rounds == 0;
+  if (is_alone && (left.is_stalled || is_slow(*in_use_) || !left.has_answer()))
     distances_.on_left_as_sick(*in_use_);
+  distances_.on_round(*in_use_, /*is_healthy=*/false, /*is_idle=*/false, now);
   in_use_ = next;
   failing_since_.reset();
   ++moves_;

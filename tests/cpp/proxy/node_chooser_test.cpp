@@ -164,6 +164,26 @@ TEST_F(NodeChooserTest, ReturnsToASickNodeOnlyAfterItsRestart) {
   }
 }
 
+TEST_F(NodeChooserTest, ReturnsOnlyAMinuteAfterLeavingOnRequest) {
+  distances = {{microseconds(150), milliseconds(1), milliseconds(1)}};
+  run({kReady, kReady, kReady}, minutes(2));
+  record(chooser.leave({}, "asks", now));
+  run({kReady, kReady, kReady}, seconds(59));
+  EXPECT_EQ(chooser.node_in_use(), 1);
+  run({kReady, kReady, kReady}, seconds(2));
+  EXPECT_EQ(chooser.node_in_use(), 0);
+}
+
+TEST_F(NodeChooserTest, ReturnsAfterAFailureOfItsOwnNetwork) {
+  distances = {{microseconds(150), milliseconds(1), milliseconds(1)}};
+  start_on_first_node();
+  run({kFrozen, kFrozen, kFrozen}, seconds(2));
+  run({kFrozen, kReady, kReady}, seconds(1));
+  EXPECT_EQ(chooser.node_in_use(), 1);
+  run({kReady, kReady, kReady}, seconds(65));
+  EXPECT_EQ(chooser.node_in_use(), 0);
+}
+
 TEST_F(NodeChooserTest, DoesNotTakeLoadForDistance) {
   constexpr Behavior kSaturated{.outcome = Outcome::kPassed, .is_loaded = true};
   distances = {{milliseconds(2), microseconds(100), microseconds(100)}};
