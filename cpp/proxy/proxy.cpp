@@ -136,9 +136,16 @@ void Proxy::on_node_input(ClientId id, BytesView bytes, Instant now) {
   if (client.refusal.take(bytes)) {
     if (!client.refusal.is_complete()) return;
     const BytesView error = client.refusal.text();
+    const std::string text = printable_line(error.substr(1));
+    if (client.stream.is_resumed() && client.undecided.size() + 1 < chooser_.usable_nodes()) {
+      warn(fmt::format("node {} has refused a connection: {}", chooser_.name(client.node), text),
+           now);
+      on_signal(client, wire::FrameKind::kUndecided, {}, now);
+      return move_if_due(now);
+    }
     // After a move, the client would take it for the reply to a command that may have been applied.
     if (!client.stream.is_resumed()) ports_.send_to_client(id, error);
-    return drop(client, "its node refused it: " + printable_line(error.substr(1)), now);
+    return drop(client, "its node refused it: " + text, now);
   }
   while (!bytes.empty()) {
     const auto kind = client.stream.receive(bytes, progress_, now);

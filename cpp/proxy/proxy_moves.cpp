@@ -177,7 +177,7 @@ void Proxy::move_if_due(Instant now) {
   }
   LogLines log;
   if (!undecided.empty())
-    log = chooser_.leave(undecided, "lacks the replies of recent writes", now);
+    log = chooser_.leave(undecided, "is full, or lacks recent replies or messages", now);
   if (log.empty() && was_told_to_move_) log = chooser_.leave({}, "has told it to move", now);
   for (const std::string& line : log) ports_.log(line);
   const auto needs_fence = [this](const auto& each) {

@@ -45,14 +45,18 @@ TEST_F(ProxyTest, ConnectionIsPassedThroughWithTlsOrWithoutAnOffer) {
   expect_dropped(old, "it was only passed through");
 }
 
-TEST_F(ProxyTest, RefusalReachesANewClientButIsNoReplyAfterAMove) {
+TEST_F(ProxyTest, RefusalReachesANewClientButAMovedOneTriesTheOtherNodes) {
   Peer& moved = open("b");
   Peer& fresh = accept();
   send(fresh, "a");
   proxy.on_node_input(fresh.id, "-ERR full\r\n", now);
   EXPECT_EQ(fresh.to_client, "-ERR full\r\n");
   signal(moved, FrameKind::kMove);
-  proxy.on_node_input(moved.id, "-ERR full\r\n", now);
+  for (const NodeIndex node : {1U, 2U, 0U}) {
+    ASSERT_EQ(moved.node, node);
+    proxy.on_node_input(moved.id, "-ERR full\r\n", now);
+    run();
+  }
   expect_dropped(moved, "its node refused it: ERR full");
   EXPECT_EQ(moved.to_client, "");
 }
