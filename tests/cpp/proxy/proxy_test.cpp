@@ -52,7 +52,7 @@ TEST_F(ProxyTest, RefusalReachesANewClientButAMovedOneTriesTheOtherNodes) {
   proxy.on_node_input(fresh.id, "-ERR full\r\n", now);
   EXPECT_EQ(fresh.to_client, "-ERR full\r\n");
   signal(moved, FrameKind::kMove);
-  for (const NodeIndex node : {1U, 2U, 0U}) {
+  for (const NodeIndex node : {1U, 0U, 2U}) {
     ASSERT_EQ(moved.node, node);
     proxy.on_node_input(moved.id, "-ERR full\r\n", now);
     run();
