@@ -41,17 +41,17 @@ std::string describe_excess_log(Host& node, const Profile& profile) {
                      2 * node.workers().max_snapshot_offset()) {
     return fmt::format("{} bytes of entries from before its checkpoint", retained);
   }
-  std::size_t spares = 0;
-  if (const auto names = node.disk().list("wal")) {
-    for (const std::string& name : *names) spares += name.starts_with("spare-") ? 1 : 0;
-  }
-  if (spares > profile.wal.spare_segments + 1) return fmt::format("{} spare segments", spares);
   const std::size_t segments = node.wal().segment_count();
   const bool compacted = node.wal().compact(first.prev()).has_value();
   // The newest segment may have filled up since the last compaction.
   if (!compacted || node.wal().segment_count() + 1 < segments) {
     return fmt::format("{} log segments but needs only {}", segments, node.wal().segment_count());
   }
+  std::size_t spares = 0;
+  if (const auto names = node.disk().list("wal")) {
+    for (const std::string& name : *names) spares += name.starts_with("spare-") ? 1 : 0;
+  }
+  if (spares > profile.wal.spare_segments + 1) return fmt::format("{} spare segments", spares);
   return {};
 }
 
