@@ -25,6 +25,8 @@ namespace kvcluster {
 
 // Differs from the 100 ms period of processor quotas, so that the probes meet all of its phases.
 inline constexpr Duration kProbeInterval = std::chrono::milliseconds(90);
+// The late rounds within this time are counted.
+inline constexpr Duration kDelayWindow = std::chrono::seconds(3);
 // Exceeds two retransmissions of TCP, which take 200 and 400 ms.
 inline constexpr Duration kStallDelay = std::chrono::milliseconds(700);
 
@@ -50,13 +52,13 @@ class DelayComparison {
   [[nodiscard]] bool is_late(Key node) const { return find(node).late[0]; }
   [[nodiscard]] bool is_stalled(Key node) const;
   [[nodiscard]] bool is_slow(Key node) const;
-  // Counts the last three seconds.
+  // Counts those within kDelayWindow.
   [[nodiscard]] std::size_t late_rounds(Key node) const { return find(node).late.count(); }
   [[nodiscard]] Duration delay(Key node) const { return find(node).last.delay; }
 
  private:
-  // One bit for each round of the last three seconds. Bit 0 is the last round.
-  using Rounds = std::bitset<std::chrono::seconds(3) / kProbeInterval>;
+  // One bit for each round within kDelayWindow. Bit 0 is the last round.
+  using Rounds = std::bitset<kDelayWindow / kProbeInterval>;
 
   struct Node {
     Sample last;

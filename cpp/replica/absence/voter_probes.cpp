@@ -15,8 +15,8 @@ namespace {
 // The verdicts of several voters must overlap, although each one sees other delays.
 constexpr Duration kVerdictTime = std::chrono::seconds(10);
 constexpr std::uint64_t kLoadedLinkBytes = 256U << 10U;
-// The length of the comparison's window.
-constexpr Duration kLongWorkExcuse = std::chrono::seconds(3);
+// A request that needs this much processor time makes any node late.
+constexpr Duration kLongWork = kProbeInterval / 2;
 // The shortest round trip rises by about 1 ms per second, so a longer route becomes distance.
 constexpr Duration kRoundTripRise = std::chrono::microseconds(100);
 
@@ -48,13 +48,18 @@ void VoterProbes::on_reply(NodeId from, const DelayReply& reply) {
   const Load before = std::exchange(peer.reply, reply).load;
   const Duration elapsed = now - std::exchange(peer.replied_at, now);
   if (mutated(Mutant::kBusyVoterIsSlow)) return;
-  if (Duration(reply.load.processor_us - before.processor_us) < elapsed / 2 &&
+  const Duration used(reply.load.processor_us - before.processor_us);
+  // On a shared host, a long request may get less than half a core.
+  const bool was_long_request = now < peer.busy_until && used >= kLongWork;
+  if (!was_long_request && used < elapsed / 2 &&
       reply.load.peer_bytes - before.peer_bytes < kLoadedLinkBytes)
     return;
   // Long work is known only after its rounds have counted, so it excuses the following ones.
-  const Duration excuse = *peer.round_trip > kProbeInterval ? kLongWorkExcuse : kProbeInterval;
-  peer.loaded_until = std::max(peer.loaded_until, now + excuse);
+  const bool was_long = was_long_request || *peer.round_trip > kProbeInterval;
+  peer.loaded_until = std::max(peer.loaded_until, now + (was_long ? kDelayWindow : kProbeInterval));
 }
+
+void VoterProbes::on_busy(NodeId from) { peers_[from].busy_until = context_.now + kDelayWindow; }
 
 void VoterProbes::compare_delays() {
   const Instant now = context_.now;

@@ -23,6 +23,7 @@ class VoterProbes {
   void on_connected(const Hello& hello);
   void on_probe(NodeId from, const DelayProbe& probe) const;
   void on_reply(NodeId from, const DelayReply& reply);
+  void on_busy(NodeId from);
   // Long work has delayed the next round, which is therefore no sign of a pause.
   void on_resumed() { next_round_ = context_.now; }
   // Runs a round if one is due, and returns its result for the core.
@@ -42,6 +43,7 @@ class VoterProbes {
     Duration shortest_round_trip = std::chrono::hours(1);
     DelayReply reply;  // the last one
     Instant replied_at{};
+    Instant busy_until{};  // shortly after its last Busy
     Instant loaded_until{};
     Instant slow_until{};
   };

@@ -34,6 +34,15 @@ class SlowLeader : public testing::Test, public ReplicaCluster {
     }
   }
 
+  // Each request is announced, and takes 600 ms.
+  void run_long_requests(std::uint64_t id, std::uint64_t processor_us_each) {
+    for (int i = 0; i < 8; ++i) {
+      load.processor_us += processor_us_each;
+      run_long_request(id, 600);
+      run_ms(5);
+    }
+  }
+
   Load load;
 };
 
@@ -57,6 +66,17 @@ TEST_F(SlowLeader, StaysAfterASinglePause) {
 TEST_F(SlowLeader, StaysIfItUsesHalfACore) {
   throttle(1, 5, {.processor_us = 95'000});
   EXPECT_EQ(wait_for_leader(), 1);
+}
+
+TEST_F(SlowLeader, StaysIfLongRequestsGetAFifthOfACore) {
+  run_long_requests(1, 120'000);
+  EXPECT_EQ(wait_for_leader(), 1);
+  EXPECT_EQ(at(1).slowness(), "");
+}
+
+TEST_F(SlowLeader, AnnouncementAloneIsNoExcuse) {
+  run_long_requests(1, 30'000);
+  EXPECT_NE(wait_for_leader(), 1);
 }
 
 TEST_F(SlowLeader, StaysIfItsLinksAreLoaded) {
