@@ -28,6 +28,11 @@ void Distances::on_round(std::size_t node, bool is_healthy, bool is_idle, Instan
   if (is_idle) ++known.idle_rounds;
 }
 
+void Distances::on_left(std::size_t node, bool is_sick) {
+  nodes_[node].healthy_since.reset();
+  nodes_[node].was_left_as_sick |= is_sick;
+}
+
 bool Distances::is_nearer(std::size_t node, std::size_t other) const {
   const std::optional<Duration>& near = nodes_[node].distance;
   const std::optional<Duration>& far = nodes_[other].distance;

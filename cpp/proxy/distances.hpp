@@ -23,7 +23,8 @@ class Distances {
   void on_result(std::size_t node, const CheckResult& result);
   // Requires: one call for each node in each round. `is_idle` is false if load may have delayed it.
   void on_round(std::size_t node, bool is_healthy, bool is_idle, Instant now);
-  void on_left_as_sick(std::size_t node) { nodes_[node].was_left_as_sick = true; }
+  // The minute of health begins again.
+  void on_left(std::size_t node, bool is_sick);
 
   // Returns false if the nodes are about equally near, or if a distance is unknown.
   [[nodiscard]] bool is_nearer(std::size_t node, std::size_t other) const;

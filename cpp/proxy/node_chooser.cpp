@@ -21,7 +21,7 @@ constexpr Duration kPinnedStall = std::chrono::seconds(2);
 constexpr Duration kFirstChoiceWait = milliseconds(250);
 // A single pause makes a node late this often. The host of a healthy node may cause one.
 constexpr std::size_t kMaxPromptLateRounds = 2;
-constexpr std::size_t kDoubtfulRounds = std::chrono::seconds(3) / kProbeInterval;
+constexpr std::size_t kDoubtfulRounds = kDelayWindow / kProbeInterval;
 constexpr Duration kReasonLogInterval = std::chrono::seconds(10);
 
 }  // namespace
@@ -174,9 +174,8 @@ void NodeChooser::move_to(std::optional<NodeIndex> next, std::string_view reason
   const Node& left = nodes_[*in_use_];
   // If the next node has just been silent too, the fault was probably in the proxy's own network.
   const bool is_alone = next && nodes_[*next].doubtful_rounds == 0;
-  if (is_alone && (left.is_stalled || is_slow(*in_use_) || !left.has_answer()))
-    distances_.on_left_as_sick(*in_use_);
-  distances_.on_round(*in_use_, /*is_healthy=*/false, /*is_idle=*/false, now);
+  const bool is_sick = left.is_stalled || is_slow(*in_use_) || !left.has_answer();
+  distances_.on_left(*in_use_, is_alone && is_sick);
   in_use_ = next;
   failing_since_.reset();
   ++moves_;
