@@ -395,8 +395,11 @@ void Cluster::check_resources_released() {
   };
   const Instant deadline = scheduler_.now() + timeout;
   for (bool was_sending = true; was_sending && !invariants_.violation();) {
-    was_sending = scheduler_.now() < deadline && std::ranges::any_of(targets, sends_snapshot);
+    const bool is_sending = std::ranges::any_of(targets, sends_snapshot);
+    const bool is_overdue = scheduler_.now() >= deadline;
     run_until(scheduler_.now() + std::chrono::seconds(1), [] { return false; });
+    // An overdue transfer is not awaited, but one that has just ended gets its compaction.
+    was_sending = is_sending && !(is_overdue && std::ranges::any_of(targets, sends_snapshot));
   }
   if (invariants_.violation()) return;
   for (const CheckpointTarget& target : targets) {
