@@ -12,9 +12,11 @@ from typing import Any, Self, TypeVar
 
 from kvcluster.process.ports import ReservedPort
 from kvcluster.testing.guard import Guard
+from tests.harness import HarnessError
 
 T = TypeVar("T")
 Child = TypeVar("Child", bound=subprocess.Popen[Any])
+_STOP_SECONDS = 60
 
 
 class Process:
@@ -82,6 +84,13 @@ class Process:
                 start_new_session=self._group,
             )
         self._guard.watch(self._child.pid)
+
+    def restart(self, name: str) -> None:
+        """Stops the program with SIGTERM, and starts it again. `name` is for the error message."""
+        self.send_signal(signal.SIGTERM)
+        if code := self.child.wait(_STOP_SECONDS):
+            raise HarnessError(f"{name} exited with code {code}")
+        self.ensure_running()
 
     def kill(self) -> None:
         """Sends SIGKILL, and waits until the program has exited."""

@@ -13,7 +13,7 @@ CAMPAIGNS = {
     "three_hosts": "the guide to three hosts with Compose and the proxy, and the death of a host",
     "kubernetes": "the Helm chart on Kubernetes with four hosts (needs conda and cgroup v1)",
     "s3": "backups, archives and exports against an S3-compatible server",
-    "soak": "one hour of BullMQ and Celery under kills, pauses, partitions and packet loss",
+    "soak": "one hour of BullMQ and Celery under kills, sick nodes and restarts of the proxy",
     "ordinary": "two hours of a light application and scheduled backups, without a fault",
     "monitoring": "the alerts and dashboard queries in a real Prometheus, with TLS and faults",
 }

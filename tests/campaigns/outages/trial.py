@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import itertools
 import json
-import signal
 import sys
 import threading
 import time
@@ -40,7 +39,7 @@ from tests.harness.jobs.stores import (
     chart_flags,
     wait_for,
 )
-from tests.harness.processes import Process, in_background
+from tests.harness.processes import in_background
 
 LIMIT_SECONDS = 60
 RESULT_FILE = "result.json"
@@ -108,13 +107,6 @@ def _mark(event: str) -> float:
     now = time.monotonic()
     print(f"{now:.2f} {event}")
     return now
-
-
-def _restart(process: Process, name: str) -> None:
-    process.send_signal(signal.SIGTERM)
-    if code := process.child.wait(LIMIT_SECONDS):
-        raise HarnessError(f"{name} exited with code {code}")
-    process.ensure_running()
 
 
 def _start_store(stack: ExitStack, setup: str) -> Store:
@@ -311,7 +303,7 @@ class _Trial:
             _run_for(_PRE_STOP_SECONDS)
             self._connections |= open_connections(self._clients)
             _mark(f"restarting node {node}")
-            _restart(self.store.process(node), f"node {node}")
+            self.store.process(node).restart(f"node {node}")
             wait_for(self.store.healthy_primary, f"node {node} to rejoin")
             self._select(self.store.hosts)
             yield
@@ -320,7 +312,7 @@ class _Trial:
         assert self._proxy is not None
         for _ in range(_PROXY_RESTARTS):
             _mark("restarting the proxy")
-            _restart(self._proxy.process, "the proxy")
+            self._proxy.process.restart("the proxy")
             yield
 
     def _measure_restarts(self, restarts: Iterable[None]) -> _Outages:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import secrets
 import signal
+import threading
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import ExitStack, closing
@@ -47,7 +48,8 @@ delete table bridge loss
 table bridge loss {{
     set away {{ type ipv4_addr; flags timeout; elements = {{ {host} timeout {ms}ms }}; }}
     chain between_nodes {{
-        type filter hook forward priority 0; ip saddr @away drop; ip daddr @away drop;
+        type filter hook forward priority 0;
+        numgen random mod 100 offset 1 > {percent} accept; ip saddr @away drop; ip daddr @away drop;
     }}
 }}"""
 
@@ -107,17 +109,27 @@ class Store(ABC):
         for process in self._processes[node]:
             process.send_signal(signal.SIGSTOP)
 
+    def throttle(self, node: int, stop: threading.Event) -> None:
+        """Lets the node run for a twentieth of the time, until `stop` is set."""
+        while not stop.wait(0.005):
+            self.pause(node)
+            stop.wait(0.095)
+            for process in self._processes[node]:
+                process.send_signal(signal.SIGCONT)
+
     def partition(self, node: int) -> None:
         """Drops all packets between the node and its peers. Clients still reach every node."""
         for peer in _peers(node):
             self._network.cut([(node, peer), (peer, node)])
 
-    def lose_packets(self, node: int, seconds: float) -> None:
+    def lose_packets(self, node: int, seconds: float, percent: int = 100) -> None:
         """Starts to drop the packets between the node and its peers, for `seconds`.
 
         Requires: this process has a private network.
         """
-        rules = _LOSE_PACKETS.format(host=self.hosts[node], ms=round(seconds * 1000))
+        rules = _LOSE_PACKETS.format(
+            host=self.hosts[node], ms=round(seconds * 1000), percent=percent
+        )
         run(NFT, "-f", "-", stdin=rules)
 
     def recover(self) -> None:

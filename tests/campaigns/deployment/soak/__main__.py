@@ -36,7 +36,7 @@ def main(
     ] = None,
     isolated: Annotated[bool, typer.Option(hidden=True)] = False,
 ) -> None:
-    """Run BullMQ and Celery through the proxy, with kills, pauses, partitions and packet loss.
+    """Run BullMQ and Celery through the proxy, with kills, sick nodes and restarts of the proxy.
 
     The exit code is 1 if a job is lost, the hashes differ, a node crashes, or resource use grows.
     Runs shorter than 20 minutes can report growth because the buffers are still filling.

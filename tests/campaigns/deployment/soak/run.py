@@ -19,6 +19,7 @@ from tests.harness import HarnessError
 from tests.harness.jobs.applications import RECONNECT_SECONDS, Applications
 from tests.harness.jobs.balancer import Balancer
 from tests.harness.jobs.stores import ClusterStore, wait_for
+from tests.harness.processes import in_background
 
 # A restart would hide a leak, so this node is never killed.
 SURVIVOR = 1
@@ -27,7 +28,10 @@ SURVIVOR = 1
 # they would still be filling after an hour at this load. The short log also causes snapshots.
 _FLAGS = (f"--memory-bytes={32 << 20}", f"--retained-log-bytes={64 << 10}")
 # A partition gives the sender an error at once. A packet loss is silent, so TCP backs off.
-_KINDS = ("kill", "pause", "partition", "packet loss")
+_KINDS = ("kill", "pause", "partition", "packet loss", "lossy link", "throttle")
+_LOSSY_LINK_PERCENT = 20
+_PROXY_RESTART = "restart", "proxy", (1.0, 2.0)
+_PROXY_RESTARTS_PER_ROUND = 4
 # These ranges lie below and above the 5 s after which the leader returns the pops of a silent
 # node. Most of the longer faults also exceed the request timeout of 10 s.
 _FAULT_SECONDS = ((0.5, 5.0), (5.0, 20.0))
@@ -42,18 +46,25 @@ class Fault:
 
     def targets(self, members: Sequence[int], leader: int, rng: random.Random) -> list[int]:
         """Selects a node by role. Killing the survivor is replaced by killing all other nodes."""
+        if self.role == "proxy":
+            return []
         followers = [node for node in members if node != leader]
         target = leader if self.role == "leader" else rng.choice(followers)
         if self.kind == "kill" and target == SURVIVOR:
             return [node for node in members if node != SURVIVOR]
         return [target]
 
-    def begin(self, store: ClusterStore, node: int) -> None:
-        actions: dict[str, Callable[[int], None]] = {
+    def begin(self, store: ClusterStore, node: int, stack: ExitStack) -> None:
+        """The fault ends with `stack`, or with `store.recover`."""
+        actions: dict[str, Callable[[int], object]] = {
             "kill": store.kill,
             "pause": store.pause,
             "partition": store.partition,
             "packet loss": partial(store.lose_packets, seconds=self.seconds),
+            "lossy link": lambda node: store.lose_packets(node, self.seconds, _LOSSY_LINK_PERCENT),
+            "throttle": lambda node: stack.enter_context(
+                in_background(partial(store.throttle, node))
+            ),
         }
         actions[self.kind](node)
 
@@ -61,6 +72,7 @@ class Fault:
 def schedule(rng: random.Random) -> Iterator[Fault]:
     """Yields shuffled rounds of all faults, so that the quarters are comparable."""
     cases = list(product(_KINDS, ("leader", "follower"), _FAULT_SECONDS))
+    cases += [_PROXY_RESTART] * _PROXY_RESTARTS_PER_ROUND
     while True:
         rng.shuffle(cases)
         for kind, role, seconds in cases:
@@ -73,11 +85,12 @@ def run_soak(duration_s: float, jobs_per_second: float, seed: int) -> Report:
         store = ClusterStore(stack, Path.cwd(), _FLAGS)
         wait_for(store.healthy_primary, "the cluster to start")
         processes = {node: store.process(node) for node in store.hosts}
-        proxy = [Balancer(stack, store).HOST]
+        proxy = Balancer(stack, store)
+        hosts = [proxy.HOST]
         with ExitStack() as workers:
-            applications = Applications(workers, store, ("BullMQ", "Celery"), proxy, proxy)
+            applications = Applications(workers, store, ("BullMQ", "Celery"), hosts, hosts)
             with applications.producing(jobs_per_second), sampling(processes) as samples:
-                faults = _inject_faults(store, applications, duration_s, random.Random(seed))
+                faults = _inject_faults(store, proxy, applications, duration_s, random.Random(seed))
             print("Waiting for the remaining jobs")
             tallies = applications.drain(_IDLE_TIMEOUT_SECONDS)
         hashes = wait_for(partial(_comparable_hashes, store), "all nodes to reach the same index")
@@ -86,7 +99,11 @@ def run_soak(duration_s: float, jobs_per_second: float, seed: int) -> Report:
 
 
 def _inject_faults(
-    store: ClusterStore, applications: Applications, duration_s: float, rng: random.Random
+    store: ClusterStore,
+    proxy: Balancer,
+    applications: Applications,
+    duration_s: float,
+    rng: random.Random,
 ) -> dict[str, int]:
     """Returns the number of faults of each type."""
     counts: Counter[str] = Counter()
@@ -96,7 +113,7 @@ def _inject_faults(
         fault = next(faults)
         leader = applications.run_until(store.healthy_primary, "a healthy cluster")
         targets = fault.targets(list(store.hosts), leader, rng)
-        name = f"{fault.kind} {fault.role if len(targets) == 1 else 'majority'}"
+        name = f"{fault.kind} {'majority' if len(targets) > 1 else fault.role}"
         counts[name] += 1
         jobs = ", ".join(
             f"{library} {tally.acknowledged} "
@@ -105,16 +122,17 @@ def _inject_faults(
         )
         print(
             f"{time.strftime('%X')} {elapsed_s / duration_s:3.0%} {jobs}: "
-            f"{name} ({nodes(targets)}) for {fault.seconds:.1f} s"
+            + (f"{name} ({nodes(targets)}) for {fault.seconds:.1f} s" if targets else name)
         )
-        try:
-            for node in targets:
-                fault.begin(store, node)
-            applications.run_for(fault.seconds)
-        finally:
+        with ExitStack() as stack:
             # After an interrupt, a paused node would block the producers forever.
-            store.recover()
-        applications.run_until(store.healthy_primary, f"{nodes(targets)} to rejoin")
+            stack.callback(store.recover)
+            if fault.role == "proxy":
+                proxy.process.restart("the proxy")
+            for node in targets:
+                fault.begin(store, node, stack)
+            applications.run_for(fault.seconds)
+        applications.run_until(store.healthy_primary, f"the cluster to recover from {name}")
         applications.run_for(RECONNECT_SECONDS)
     return dict(counts)
 
