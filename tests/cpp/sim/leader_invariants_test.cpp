@@ -56,8 +56,25 @@ raft::Message vote(std::uint64_t from, std::uint64_t to, bool pre_vote = false) 
           raft::VoteReply{.pre_vote = pre_vote, .granted = true, .for_term = Term(4)}};
 }
 
+void sync_vote(Invariants& invariants, NodeId candidate) {
+  raft::PersistBatch batch;
+  batch.hard_state = {Term(4), candidate, Index{}};
+  invariants.on_batch_synced(1, batch);
+}
+
+TEST(LeaderInvariants, DetectsAVoteThatIsNotSynced) {
+  for (const bool has_synced_term : {false, true}) {
+    Invariants invariants(3);
+    if (has_synced_term) sync_vote(invariants, kNoNode);
+    invariants.on_send(1, vote(1, 2));
+    ASSERT_TRUE(invariants.violation().has_value());
+    EXPECT_EQ(invariants.violation()->check, Check::kDurability);
+  }
+}
+
 TEST(LeaderInvariants, DetectsTwoVotesInOneTerm) {
   Invariants invariants(3);
+  sync_vote(invariants, NodeId(2));
   invariants.on_send(1, vote(1, 2));
   invariants.on_send(1, vote(1, 2));        // duplicate of the same vote
   invariants.on_send(1, vote(1, 3, true));  // a pre-vote is not binding
@@ -69,6 +86,7 @@ TEST(LeaderInvariants, DetectsTwoVotesInOneTerm) {
 
 TEST(LeaderInvariants, DetectsCandidateVotingForOtherNode) {
   Invariants invariants(3);
+  sync_vote(invariants, NodeId(1));
   invariants.on_send(1, {NodeId(1), NodeId(2), Term(4), raft::RequestVote{}});
   EXPECT_FALSE(invariants.violation().has_value());
   invariants.on_send(1, vote(1, 3));

@@ -313,7 +313,16 @@ void Invariants::check_match_indexes(std::uint8_t id, const raft::Core& core) {
     // The log is reset only after a snapshot is durable, so its base counts as synced.
     const Index synced = std::max({follower.synced.last().index, follower.appended.base().index,
                                    run_is_known ? Index{} : follower.max_synced});
-    if (!comparable || peer.match_index <= synced) continue;
+    if (!comparable) continue;
+    const auto own_term = nodes_[id].appended.term_at(peer.match_index);
+    const auto their_term = follower.synced.term_at(peer.match_index);
+    if (own_term && their_term && own_term != their_term && !follower.lost_data &&
+        peer.match_index > follower.appended.base().index) {
+      report(Check::kMatchIndex, id,
+             fmt::format("leader {0} has match index {2} for node {1}, whose entry there differs",
+                         id, peer.id.value(), peer.match_index.value()));
+    }
+    if (peer.match_index <= synced) continue;
     report(Check::kMatchIndex, id,
            fmt::format("leader {0} has match index {2} for node {1}, which synced only {3}", id,
                        peer.id.value(), peer.match_index.value(), synced.value()));
@@ -374,6 +383,13 @@ void Invariants::on_send(std::uint8_t id, const raft::Message& message) {
                        term.value()));
   }
   voted_for = candidate;
+  const raft::HardState& synced = nodes_[id].synced_state;
+  if (synced.current_term < term ||
+      (synced.current_term == term && synced.voted_for != NodeId(candidate))) {
+    report(Check::kDurability, id,
+           fmt::format("node {} sent its vote for {} in term {} without having synced it", id,
+                       candidate, term.value()));
+  }
 }
 
 std::uint8_t Invariants::newest_leader() const {
