@@ -46,12 +46,13 @@ class _Comparison:
 _COMPARISONS = (
     _Comparison("`SET` in three zones", zones.TITLE, "SET", [REPLICATED_REDIS], _LATENCY),
     _Comparison("`GET` in three zones", zones.TITLE, "GET", [REPLICATED_REDIS], _LATENCY),
+    _Comparison("`SET`, one client", replicated.TITLE, "SET c=1 P=1", [REPLICATED_REDIS]),
     _Comparison("`SET`, 50 clients", replicated.TITLE, "SET c=50 P=1", [REPLICATED_REDIS]),
     _Comparison("`SET`, pipelined", replicated.TITLE, "SET c=50 P=16", [REPLICATED_REDIS]),
     _Comparison("`SET`, 50 clients", throughput.TITLE, "SET c=50 P=1", [ETCD]),
     _Comparison("`SET`, 50 clients", throughput.TITLE, "SET c=50 P=1", PEERS),
     _Comparison("`GET`, 50 clients", throughput.TITLE, "GET c=50 P=1", PEERS),
-    _Comparison("`SET` of 5 MB", large_values.TITLE, "SET 5 MB", PEERS),
+    _Comparison("`GET` of 100 kB", large_values.TITLE, "GET 100 kB", PEERS),
     _Comparison(
         "`SET` through proxies, CPU time of the busiest thread",
         proxies.TITLE,
