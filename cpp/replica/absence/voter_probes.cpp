@@ -17,6 +17,8 @@ constexpr Duration kVerdictTime = std::chrono::seconds(10);
 constexpr std::uint64_t kLoadedLinkBytes = 256U << 10U;
 // A request that needs this much processor time makes any node late.
 constexpr Duration kLongWork = kProbeInterval / 2;
+// On a shared host, it may get less than half a core. Below an eighth, the node is throttled.
+constexpr int kMaxSlowdown = 8;
 // The shortest round trip rises by about 1 ms per second, so a longer route becomes distance.
 constexpr Duration kRoundTripRise = std::chrono::microseconds(100);
 
@@ -49,8 +51,8 @@ void VoterProbes::on_reply(NodeId from, const DelayReply& reply) {
   const Duration elapsed = now - std::exchange(peer.replied_at, now);
   if (mutated(Mutant::kBusyVoterIsSlow)) return;
   const Duration used(reply.load.processor_us - before.processor_us);
-  // On a shared host, a long request may get less than half a core.
-  const bool was_long_request = now < peer.busy_until && used >= kLongWork;
+  const bool was_long_request = now < peer.busy_until && used >= kLongWork &&
+                                used * kMaxSlowdown >= std::max(elapsed, peer.busy_for);
   if (!was_long_request && used < elapsed / 2 &&
       reply.load.peer_bytes - before.peer_bytes < kLoadedLinkBytes)
     return;
@@ -59,7 +61,11 @@ void VoterProbes::on_reply(NodeId from, const DelayReply& reply) {
   peer.loaded_until = std::max(peer.loaded_until, now + (was_long ? kDelayWindow : kProbeInterval));
 }
 
-void VoterProbes::on_busy(NodeId from) { peers_[from].busy_until = context_.now + kDelayWindow; }
+void VoterProbes::on_busy(NodeId from, Duration elapsed) {
+  Peer& peer = peers_[from];
+  peer.busy_until = context_.now + kDelayWindow;
+  peer.busy_for = elapsed;
+}
 
 void VoterProbes::compare_delays() {
   const Instant now = context_.now;

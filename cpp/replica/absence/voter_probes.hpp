@@ -23,7 +23,7 @@ class VoterProbes {
   void on_connected(const Hello& hello);
   void on_probe(NodeId from, const DelayProbe& probe) const;
   void on_reply(NodeId from, const DelayReply& reply);
-  void on_busy(NodeId from);
+  void on_busy(NodeId from, Duration elapsed);
   // Long work has delayed the next round, which is therefore no sign of a pause.
   void on_resumed() { next_round_ = context_.now; }
   // Runs a round if one is due, and returns its result for the core.
@@ -44,6 +44,7 @@ class VoterProbes {
     DelayReply reply;  // the last one
     Instant replied_at{};
     Instant busy_until{};  // shortly after its last Busy
+    Duration busy_for{};   // according to that message
     Instant loaded_until{};
     Instant slow_until{};
   };

@@ -108,7 +108,7 @@ Status Replica::receive(Instant now, NodeId from, PeerMessage message) {
   } else if (const auto* busy = std::get_if<Busy>(&message)) {
     const Duration elapsed = std::chrono::milliseconds(busy->elapsed_ms);
     self.step(raft::PeerBusy{from, elapsed});
-    self.probes.on_busy(from);
+    self.probes.on_busy(from, elapsed);
     self.timeouts.restart(now);
   }
   return {};  // the other messages are not for the replica

@@ -74,8 +74,8 @@ TEST_F(SlowLeader, StaysIfLongRequestsGetAFifthOfACore) {
   EXPECT_EQ(at(1).slowness(), "");
 }
 
-TEST_F(SlowLeader, AnnouncementAloneIsNoExcuse) {
-  run_long_requests(1, 30'000);
+TEST_F(SlowLeader, LongRequestsDoNotExcuseATenthOfACore) {
+  run_long_requests(1, 60'000);
   EXPECT_NE(wait_for_leader(), 1);
 }
 
