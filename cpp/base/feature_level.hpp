@@ -36,7 +36,7 @@ inline constexpr FeatureLevel kThirdLevel = 3;    // version 0.5.0
 inline constexpr FeatureLevel kFourthLevel = 4;   // version 0.6.0
 inline constexpr FeatureLevel kFifthLevel = 5;    // version 0.7.0
 inline constexpr FeatureLevel kSixthLevel = 6;    // version 0.8.0
-inline constexpr FeatureLevel kSeventhLevel = 7;  // unreleased
+inline constexpr FeatureLevel kSeventhLevel = 7;  // version 0.9.0
 inline constexpr FeatureLevels kSupportedLevels{.oldest = kFirstLevel, .newest = kSeventhLevel};
 
 }  // namespace kvcluster

@@ -3,7 +3,7 @@
 name: chat
 
 x-node: &node
-  image: localhost/kvcluster:0.8.0
+  image: localhost/kvcluster:0.9.0
   pull_policy: never
   user: redis
   stop_grace_period: 15s

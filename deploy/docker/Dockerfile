@@ -1,7 +1,7 @@
 # An image that starts like Redis's. It also contains kvstore, kv_client, kv_proxy, kvcluster and
 # redis-cli. Build it from the root of the source tree. With Podman, add --format docker for the
 # health check.
-#   docker build -f deploy/docker/Dockerfile -t localhost/kvcluster:0.8.0 .
+#   docker build -f deploy/docker/Dockerfile -t localhost/kvcluster:0.9.0 .
 # `--target remote` adds the libraries for backups in S3 and GCS.
 
 # Any image of Debian 12.

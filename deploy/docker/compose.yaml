@@ -4,7 +4,7 @@
 name: kvcluster
 
 x-container: &container
-  image: localhost/kvcluster:0.8.0
+  image: localhost/kvcluster:0.9.0
   pull_policy: never
   user: redis
   read_only: true

@@ -53,7 +53,7 @@ constexpr const CommandFamily* kFamilies[] = {
 // The number of operations and options (flag bits) that each released feature level added, from the
 // first level on. These numbers never change. An addition that omits its level would count towards
 // one of them, and would be sent to nodes that cannot decode it.
-constexpr std::array kReleasedAdditions = {309, 11, 0, 0, 0, 1};
+constexpr std::array kReleasedAdditions = {309, 11, 0, 0, 0, 1, 0};
 static_assert(kReleasedAdditions.size() + 1 >= kSupportedLevels.newest,
               "only the newest feature level can be unreleased");
 

@@ -14,7 +14,7 @@ namespace kvcluster::node {
 namespace {
 
 // The release that added each feature level, from the first one.
-constexpr std::array kReleases = {"0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0"};
+constexpr std::array kReleases = {"0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0", "0.9.0"};
 static_assert(kReleases.size() + 1 >= kSupportedLevels.newest);
 
 // Only consecutive releases run in one cluster, so a message needs a gate only until the release

@@ -3,7 +3,7 @@
 #   docker compose up --detach
 services:
   redis:
-    image: localhost/kvcluster:0.8.0
+    image: localhost/kvcluster:0.9.0
     command: [redis-server, --appendonly, "yes", --requirepass, "${REDIS_PASSWORD:?}"]
     restart: unless-stopped
     stop_grace_period: 15s

@@ -4,7 +4,7 @@ name: kvcluster
 
 services:
   node:
-    image: localhost/kvcluster:0.8.0
+    image: localhost/kvcluster:0.9.0
     command: ${COMMAND:?set it to the redis-server command of the old node}
     restart: unless-stopped
     stop_grace_period: 15s
@@ -32,7 +32,7 @@ services:
   #   mkdir backups && echo COMPOSE_PROFILES=backup >> .env
   backup:
     profiles: [backup]
-    image: localhost/kvcluster:0.8.0
+    image: localhost/kvcluster:0.9.0
     command:
       - sh
       - -ec

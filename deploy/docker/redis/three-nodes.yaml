@@ -2,7 +2,7 @@
 # At the first start, the volume `redis` may be new, or hold Redis's files, a single node's data or
 # a restored backup. The other two volumes must be new.
 x-node: &node
-  image: localhost/kvcluster:0.8.0
+  image: localhost/kvcluster:0.9.0
   command: [redis-server, --appendonly, "yes", --requirepass, "${REDIS_PASSWORD:?}"]
   restart: unless-stopped
   stop_grace_period: 15s
@@ -48,7 +48,7 @@ services:
   #   mkdir backups && echo COMPOSE_PROFILES=backup >> .env
   backup:
     profiles: [backup]
-    image: localhost/kvcluster:0.8.0
+    image: localhost/kvcluster:0.9.0
     command:
       - sh
       - -ec
