@@ -130,15 +130,19 @@ def write_files(files: Path) -> dict[str, str]:
 
 
 def write_volume(volume: Path) -> None:
-    """Stops `kvcluster redis-server` in the middle of a password rotation, and keeps its files."""
+    """Stops `kvcluster redis-server` in the middle of a password rotation, and keeps its files.
+
+    A user from its arguments has been turned off since.
+    """
     volume.mkdir()
     with TemporaryDirectory() as directory, ExitStack() as cleanup:
         machine = Machine(Path(directory), cleanup)
         node = machine.start(
-            f"--dir {volume} --bind 127.0.0.1 --appendonly yes --requirepass old",
+            f"--dir {volume} --bind 127.0.0.1 --appendonly yes --requirepass old {workload.USER}",
             KVSTORE_WAL_SEGMENT_BYTES=str(OPTIONS["wal-segment-bytes"]),
         )
         assert machine.cli("-a old set k v") == "OK"
+        assert machine.cli("-a old acl setuser worker off") == "OK"
         assert machine.cli("-a old acl setuser default >old >new") == "OK"
         stop(node)
 

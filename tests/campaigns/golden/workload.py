@@ -127,6 +127,8 @@ PROXIED_WRITES = [
     "SET @:proxied v; MULTI; INCR @:integer; RPUSH @:list proxied; EXEC",
     "AUTH @ password; SET @:proxied-by-user v",
 ]
+# From level 7, the cluster records that it has applied this argument of `redis-server`.
+USER = "--user worker on >secret allkeys +get"
 
 
 def relative_expiry(call: str) -> str:

@@ -18,9 +18,12 @@ TEST(ProxyProtocol, MessagesHaveTheirRecordedEncoding) {
   encodings["command"] = hex(Bytes(kStreamCommand));
 
   const StreamPlace place{300, 400, Index(500), /*has_failed_transaction=*/true, false, "wait"};
+  StreamPlace listener = place;
+  listener.listening = Listening{Index(900), Invalidation::kPush, "watches"};
   for (const auto& [name, hello] : std::map<std::string, StreamHello>{
            {"hello-new", {Bytes(16, 'p'), "ab", 1, 2}},
-           {"hello-resumed", {Bytes(16, 'p'), "ab", 1, 2, true, place, 700, 600, 800}}}) {
+           {"hello-resumed", {Bytes(16, 'p'), "ab", 1, 2, true, place, 700, 600, 800}},
+           {"hello-listener", {Bytes(16, 'p'), "ab", 1, 2, true, listener, 700, 600, 800, true}}}) {
     encodings[name] = hex(encode(hello));
     EXPECT_EQ(decode_stream_hello(encode(hello)), hello);
   }
@@ -28,10 +31,12 @@ TEST(ProxyProtocol, MessagesHaveTheirRecordedEncoding) {
   using enum FrameKind;
   for (const auto& [name, frame] : std::map<std::string, StreamFrame>{
            {"frame-output", {kOutput, 200, place, false, 3, "state"}},
+           {"frame-listener", {kOutput, 200, listener, false, 3, "state", true, "journal", true}},
            {"frame-move", {kMove, 0, place, true}},
            {"frame-move-or-end", {kMoveOrEnd, 0, {.since = {}, .ends_at_move = true}}},
            {"frame-undecided", {kUndecided}},
-           {"frame-end", {kEnd}}}) {
+           {"frame-end", {kEnd}},
+           {"frame-end-reason", {.kind = kEnd, .state = "reason"}}}) {
     Bytes bytes;
     encode(frame, bytes);
     encodings[name] = hex(bytes);

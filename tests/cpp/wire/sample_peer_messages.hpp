@@ -119,6 +119,7 @@ inline std::map<std::string, std::variant<replica::Hello, Refusal>> sample_greet
       {"refusal-not-found", refusal(ErrorCode::kNotFound)},
       {"refusal-version", refusal(ErrorCode::kVersionMismatch)},
       {"refusal-malformed", refusal(ErrorCode::kCorruption)},
+      {"refusal-superseded", refusal(ErrorCode::kSuperseded)},
   };
 }
 

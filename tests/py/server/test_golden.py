@@ -20,6 +20,7 @@ from tests.campaigns.golden.contents import (
     read_contents,
     wait_for_held_pops,
 )
+from tests.campaigns.golden.workload import USER
 from tests.harness.commands import extract
 from tests.harness.resp import Connection, pack
 from tests.py.support.clusters import PatientCluster
@@ -148,6 +149,23 @@ def test_redis_server_recognizes_its_files_and_its_old_password(
         assert machine.cli("-a new get k") == "v"
         assert machine.cli("auth old").startswith("WRONGPASS")
         assert not list(tmp_path.glob("volume/appendonlydir/*.rdb")), "Redis would load stale data"
+
+
+@pytest.mark.parametrize(("version", "level"), LEVELS[5:])
+def test_user_from_the_arguments_is_applied_once(tmp_path: Path, version: str, level: int) -> None:
+    """From level 7, the volume has seen the argument, and the user was turned off afterwards."""
+    unpack(GOLDEN / version, tmp_path)
+    with ExitStack() as cleanup:
+        machine = Machine(tmp_path, cleanup)
+        machine.start(f"--dir volume --appendonly yes --requirepass new {USER}")
+        assert machine.cli("auth worker secret").split()[0] == ("OK" if level < 7 else "WRONGPASS")
+
+
+@pytest.mark.parametrize(("version", "level"), LEVELS[5:])
+def test_backup_keeps_the_settings_of_its_node(tmp_path: Path, version: str, level: int) -> None:
+    backup = unpack(GOLDEN / version, tmp_path).files / "plain.kvbackup"
+    settings = set(admin.verify_backup(backup).settings.split())
+    assert not settings if level < 7 else {"maxmemory-policy=noeviction", "password=no"} <= settings
 
 
 @pytest.mark.parametrize(
