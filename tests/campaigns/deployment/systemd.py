@@ -114,7 +114,8 @@ def node_is_sandboxed(host: Host) -> None:
 def reload_checks_and_applies_password(host: Host) -> None:
     pid = host.unit("MainPID")
     host(": >/etc/kvcluster/password; ! systemctl reload kvstore")
-    host("umask 077; echo second-password >new; cat /shared/client/password new >both")
+    host("umask 077; echo second-password >new")
+    host("(cat /shared/client/password; echo also:second-password) >both")
     host("cp both /etc/kvcluster/password; systemctl reload kvstore")
     read = f"KVCLUSTER_NODES={host.name} KVCLUSTER_PASSWORD_FILE=new kv_client status"
     wait_until(
