@@ -169,7 +169,6 @@ KeyWatches::TrackingTotals KeyWatches::tracking_totals() const {
   for (const auto& [connection, watches] : by_connection_) {
     for (const KeyWatch& watch : watches) {
       if (watch.tracked == nullptr) continue;
-      ++totals.clients;
       totals.keys += watch.tracked->replies.size();
       totals.prefixes += watch.tracked->tracking.prefixes.size();
     }

@@ -132,7 +132,6 @@ class KeyWatches {
   // Returns the total number of watches.
   [[nodiscard]] std::size_t size() const;
   struct TrackingTotals {
-    std::size_t clients = 0;
     std::size_t keys = 0;  // counted once per tracking connection
     std::size_t prefixes = 0;
   };

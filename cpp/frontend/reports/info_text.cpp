@@ -52,13 +52,17 @@ void clients_section(const Parts& parts, const NodeStatus&, std::string& out) {
   out += fmt::format("maxclients:{}\r\nblocked_clients:{}\r\n",
                      parts.view.options().client_limits.max_connections,
                      std::ssize(parts.key_waits) + paused);
-  out += fmt::format("tracking_clients:{}\r\n", parts.listeners.watches.tracking_totals().clients);
+  std::size_t tracking = 0;
   std::size_t subscribed = 0;
   std::size_t watching = 0;
   for (const auto& [id, client] : parts.registry.all()) {
+    // After QUIT, a connection lasts until the client closes its end.
+    if (client->is_closing()) continue;
+    if (client->tracking_enabled) ++tracking;
     if (!client->subscribed.empty()) ++subscribed;
     if (!client->transaction.watched().empty()) ++watching;
   }
+  add_field(out, "tracking_clients", tracking);
   add_field(out, "pubsub_clients", subscribed);
   add_field(out, "watching_clients", watching);
   add_field(out, "total_blocking_keys", parts.key_waits.key_count());

@@ -10,6 +10,8 @@ import redis
 from redis._parsers import CommandsParser
 
 from kvcluster import LocalCluster
+from tests.harness.resp import Connection
+from tests.py.support.clusters import PatientCluster
 
 Connect = Callable[[], Any]
 
@@ -100,6 +102,23 @@ def test_tracking_redirects_invalidations(connect: Connect, lines: list[str]) ->
     assert request(reader, "CLIENT GETREDIR") == listener_id
     request(connect(), "MSET no 1 yes 1")
     assert listener.read_response() == [b"message", b"__redis__:invalidate", [b"yes"]]
+
+
+def test_info_does_not_count_a_client_that_has_quit() -> None:
+    with (
+        PatientCluster(nodes=1, faults=False) as cluster,
+        cluster.client() as observer,
+        Connection(cluster.port(1)) as client,
+    ):
+
+        def counts() -> list[int]:
+            info = observer.info("clients")
+            return [info[f"{kind}_clients"] for kind in ("tracking", "watching", "pubsub")]
+
+        client.pipeline([["CLIENT", "TRACKING", "ON"], ["WATCH", "k"], ["SUBSCRIBE", "c"]])
+        assert counts() == [1, 1, 1]
+        client.call(["QUIT"])
+        assert counts() == [0, 0, 0]
 
 
 def test_commands_are_listed_by_pattern_and_category(connect: Connect) -> None:
