@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import re
 import subprocess
+import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import replace
@@ -126,6 +128,18 @@ def _run_part(suite: Suite, part: str, start: ServerFactory, outcomes: Path) -> 
             _watch(process.child, server, outcomes)
 
 
+def _receives_commands(server: Server) -> bool:
+    """Returns whether the server gets other commands than this function's during one second."""
+
+    def count() -> int:
+        info = send_command(server.port, "INFO stats")
+        return sum(map(int, re.findall(rb"total_commands_processed:(\d+)", info)))
+
+    before = count()
+    time.sleep(1)
+    return count() > before + 1
+
+
 def _watch(process: subprocess.Popen[bytes], server: Server, outcomes: Path) -> None:
     """Waits for the process. Closes the connections of a test that hangs."""
     last_size, idle_seconds = outcomes.stat().st_size, -_STARTUP_GRACE_SECONDS
@@ -137,7 +151,9 @@ def _watch(process: subprocess.Popen[bytes], server: Server, outcomes: Path) -> 
             size = outcomes.stat().st_size
         server.ensure_running()
         idle_seconds = idle_seconds + 1 if size == last_size else 0
-        if idle_seconds == _STALL_SECONDS:
+        if idle_seconds == _STALL_SECONDS and _receives_commands(server):
+            idle_seconds = 0  # A long test is still running, as on a slow machine.
+        elif idle_seconds == _STALL_SECONDS:
             with outcomes.open("a") as file:
                 size += file.write("silent\t\t\n")
             close_connections(server.port)
