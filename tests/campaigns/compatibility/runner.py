@@ -32,6 +32,8 @@ from tests.harness.servers import (
 
 # Must exceed 15 s, because some tests sleep that long.
 _STALL_SECONDS = 25
+# A test that still sends commands gets that time again, but must leave time for the later tests.
+_MAX_EXTENSIONS = 4
 # Extra time before the first test, because a new environment compiles its modules.
 _STARTUP_GRACE_SECONDS = 120
 _PART_TIMEOUT_SECONDS = 600
@@ -143,6 +145,7 @@ def _receives_commands(server: Server) -> bool:
 def _watch(process: subprocess.Popen[bytes], server: Server, outcomes: Path) -> None:
     """Waits for the process. Closes the connections of a test that hangs."""
     last_size, idle_seconds = outcomes.stat().st_size, -_STARTUP_GRACE_SECONDS
+    extensions = 0
     for _ in range(_PART_TIMEOUT_SECONDS):
         try:
             process.wait(timeout=1)
@@ -150,10 +153,11 @@ def _watch(process: subprocess.Popen[bytes], server: Server, outcomes: Path) -> 
         except subprocess.TimeoutExpired:
             size = outcomes.stat().st_size
         server.ensure_running()
-        idle_seconds = idle_seconds + 1 if size == last_size else 0
-        if idle_seconds == _STALL_SECONDS and _receives_commands(server):
-            idle_seconds = 0  # A long test is still running, as on a slow machine.
-        elif idle_seconds == _STALL_SECONDS:
+        idle_seconds, extensions = (idle_seconds + 1, extensions) if size == last_size else (0, 0)
+        if idle_seconds == _STALL_SECONDS:
+            if extensions < _MAX_EXTENSIONS and _receives_commands(server):
+                idle_seconds, extensions = 0, extensions + 1
+                continue
             with outcomes.open("a") as file:
                 size += file.write("silent\t\t\n")
             close_connections(server.port)
