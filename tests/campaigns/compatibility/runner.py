@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import re
 import subprocess
-import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import replace
@@ -130,22 +129,16 @@ def _run_part(suite: Suite, part: str, start: ServerFactory, outcomes: Path) -> 
             _watch(process.child, server, outcomes)
 
 
-def _receives_commands(server: Server) -> bool:
-    """Returns whether the server gets other commands than this function's during one second."""
-
-    def count() -> int:
-        info = send_command(server.port, "INFO stats")
-        return sum(map(int, re.findall(rb"total_commands_processed:(\d+)", info)))
-
-    before = count()
-    time.sleep(1)
-    return count() > before + 1
+def _count_commands(server: Server) -> int:
+    """Returns the number of commands that the server has run, or 0 if it does not answer."""
+    info = send_command(server.port, "INFO stats")
+    return sum(map(int, re.findall(rb"total_commands_processed:(\d+)", info)))
 
 
 def _watch(process: subprocess.Popen[bytes], server: Server, outcomes: Path) -> None:
     """Waits for the process. Closes the connections of a test that hangs."""
     last_size, idle_seconds = outcomes.stat().st_size, -_STARTUP_GRACE_SECONDS
-    extensions = 0
+    extensions = commands = 0
     for _ in range(_PART_TIMEOUT_SECONDS):
         try:
             process.wait(timeout=1)
@@ -154,8 +147,10 @@ def _watch(process: subprocess.Popen[bytes], server: Server, outcomes: Path) -> 
             size = outcomes.stat().st_size
         server.ensure_running()
         idle_seconds, extensions = (idle_seconds + 1, extensions) if size == last_size else (0, 0)
-        if idle_seconds == _STALL_SECONDS:
-            if extensions < _MAX_EXTENSIONS and _receives_commands(server):
+        if idle_seconds == _STALL_SECONDS - 1:
+            commands = _count_commands(server) + 1  # That INFO counts too.
+        elif idle_seconds == _STALL_SECONDS:
+            if extensions < _MAX_EXTENSIONS and _count_commands(server) > commands:
                 idle_seconds, extensions = 0, extensions + 1
                 continue
             with outcomes.open("a") as file:
