@@ -165,7 +165,10 @@ def test_user_from_the_arguments_is_applied_once(tmp_path: Path, version: str, l
 def test_backup_keeps_the_settings_of_its_node(tmp_path: Path, version: str, level: int) -> None:
     backup = unpack(GOLDEN / version, tmp_path).files / "plain.kvbackup"
     settings = set(admin.verify_backup(backup).settings.split())
-    assert not settings if level < 7 else {"maxmemory-policy=noeviction", "password=no"} <= settings
+    if level < 7:
+        assert not settings
+    else:
+        assert {"maxmemory-policy=noeviction", "password=no"} <= settings
 
 
 @pytest.mark.parametrize(
