@@ -239,8 +239,7 @@ std::string NodeChooser::problem(NodeIndex index) const {
   if (node.is(Outcome::kNotReady)) return fmt::format("it is not ready ({})", detail);
   if (node.is_refusing()) return "it is stopping";
   if (silences_.is_stalled(index)) return "it does not answer (timed out)";
-  return fmt::format("its reads have waited for {} ms. Check its disk and its link to the leader",
-                     node.late_delay / milliseconds(1));
+  return fmt::format("its reads have waited for {} ms", node.late_delay / milliseconds(1));
 }
 
 void NodeChooser::log_state(NodeIndex index, Instant now, LogLines& log) {
