@@ -41,7 +41,8 @@ BytesView clamped_substr(BytesView bytes, std::size_t offset, std::size_t count)
 // Moves `pos` to the chunk with `key`, and returns its stored bytes. The next entry of the same
 // leaf needs no search.
 BytesView advance_to_chunk(const Sequence& chunks, BytesView key, Sequence::Position& pos) {
-  const bool is_next = pos.found && ++pos.index < pos.leaf.size() && pos.leaf.key(pos.index) == key;
+  ++pos.index;
+  const bool is_next = pos.found && pos.index < pos.leaf.size() && pos.leaf.key(pos.index) == key;
   if (!is_next) pos = chunks.locate(key);
   return chunks.load(pos).value;
 }
