@@ -1,4 +1,4 @@
-"""The runner of third-party suites tells a long test from one that waits for a reply."""
+"""The runner of third-party suites distinguishes a long test from one that hangs."""
 
 import subprocess
 
